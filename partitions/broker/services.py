@@ -51,7 +51,11 @@ from partitions.broker.component_settings import VOTERS
 from partitions.broker.group_settings import OwnSettings, share_rules
 from partitions.broker.object_store import ClusterObjectStore
 from partitions.broker.schema_lookup import SchemaLookup
-from partitions.coordinators.groups.coordinators import GroupCoordinators, ShareGroupExistence
+from partitions.coordinators.groups.coordinators import (
+    AddedPartitions,
+    GroupCoordinators,
+    ShareGroupExistence,
+)
 from partitions.coordinators.groups.rewinds import Rewinds
 from partitions.coordinators.groups.settings import CoordinatorSettings
 from partitions.coordinators.groups.share.dead_letters import DeadLetterWriter
@@ -532,7 +536,10 @@ def _share_leader(
     states = ShareStates(rpc, partitions, coordinators.share_states)
     coordinators.share_states.remind = states.remind
     existence = ShareGroupExistence(rpc, partitions, coordinators.groups)
-    leader = ShareLeader(reactor, existence.ask, states, rules, catch_up, dead_letters.write)
+    added = AddedPartitions(rpc, partitions, coordinators.groups)
+    leader = ShareLeader(
+        reactor, existence.ask, added.ask, states, rules, catch_up, dead_letters.write
+    )
 
     def resume_dead_letters(key: ShareKey) -> None:
         replica = partitions.replica(key.topic_id, key.partition)

@@ -9,7 +9,7 @@ for their high watermarks.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Generic
 
@@ -22,12 +22,13 @@ from partitions.api.framework.gather import Gather
 from partitions.api.share_groups.services import ShareServices
 from partitions.coordinators.groups.coordinator import GroupCoordinator
 from partitions.coordinators.groups.kinds import ShareGroupKind
+from partitions.coordinators.groups.share.group import ShareGroup
 from partitions.coordinators.groups.share.leader import AGAIN_US, NOT_READY
 from partitions.coordinators.groups.share.state_coordinators import ShareProgress
 from partitions.coordinators.groups.share.state_records import NO_EPOCH, NO_OFFSET, ShareKey
 from partitions.coordinators.runtime.state import Done
 from partitions.errors import ErrorCode, KafkaError
-from partitions.replicas.watermark_calls import UNKNOWN, ask_watermarks
+from partitions.replicas.watermark_calls import LOG_STARTS, UNKNOWN, ask_watermarks
 from partitions.security import Operation, group_resource, topic_resource
 from partitions.wire import alter_share_group_offsets as altering
 from partitions.wire import delete_share_group_offsets as deleting
@@ -63,7 +64,7 @@ def describe(
     """Handle DescribeShareGroupOffsets. Report each share group's start offset and lag in the
     requested partitions or, if none are named, in all partitions that the group has read."""
     gather: Gather[describing.DescribeShareGroupOffsetsResponse] = Gather()
-    groups, waiting = [], deque[tuple[_Wanted, _Group]]()
+    groups, waiting = [], deque[tuple[_Wanted, _Group, Mapping[bytes, int]]]()
 
     async def describe_waiting() -> None:
         while waiting and not gather.done:
@@ -76,11 +77,11 @@ def describe(
         groups.append(group)
         try:
             services.access.require(context, Operation.DESCRIBE, group_resource(wanted.group_id))
-            services.groups.find(wanted.group_id)
+            first_sizes = services.groups.find(wanted.group_id).first_sizes(wanted.group_id)
         except KafkaError as error:
             group.error_code, group.error_message = error.code.value, error.message
             continue
-        waiting.append((wanted, group))
+        waiting.append((wanted, group, first_sizes))
     for _ in range(min(ASKED_AT_ONCE_MAX, len(waiting))):
         run_part(context, gather, describe_waiting())
     body = describing.DescribeShareGroupOffsetsResponse(groups=groups)
@@ -88,12 +89,17 @@ def describe(
 
 
 async def _describe_group(
-    services: ShareServices, context: RequestContext, wanted: _Wanted, group: _Group
+    services: ShareServices,
+    context: RequestContext,
+    wanted: _Wanted,
+    group: _Group,
+    first_sizes: Mapping[bytes, int],
 ) -> None:
     ask = partial(services.share_groups.states.of_group, wanted.group_id)
     error, states = await Call[tuple[ErrorCode, States]](
         lambda done: ask(lambda error, states: done((error, states)))
     )
+    states |= await _unread_added_partitions(services, wanted.group_id, first_sizes, states)
     rewinds = services.groups.rewinds
     positions = [
         (rewinds.group_of(key.topic_id, key.partition), max(each.leader_epoch, 0))
@@ -108,11 +114,31 @@ async def _describe_group(
         group.topics = describe_topics(services, context, wanted, states, ends)
 
 
-def _by_leader(services: ShareServices, states: States) -> dict[int, list[int]]:
-    """Map each leader's broker id to the Raft group ids of the partitions in `states` that it
+async def _unread_added_partitions(
+    services: ShareServices, group_id: str, first_sizes: Mapping[bytes, int], states: States
+) -> States:
+    """Return where the group will start in added partitions that no member has fetched yet.
+
+    Their records count as lag, and a backup or a mirror must carry these offsets to its target.
+    """
+    topics, unread = services.image().topics, dict[ShareKey, int]()
+    for topic_id, first_size in first_sizes.items():
+        if topic_id not in topics:
+            continue
+        for number, partition in enumerate(topics[topic_id].partitions[first_size:], first_size):
+            key = ShareKey(group_id, topic_id, number)
+            if key not in states or states[key].start == NO_OFFSET:
+                unread[key] = partition.group
+    ask = partial(ask_watermarks, services.rpc, _by_leader(services, unread), operation=LOG_STARTS)
+    starts = await Call[dict[int, int]](ask)
+    return {key: ShareProgress(starts.get(group, 0), 0, NO_EPOCH) for key, group in unread.items()}
+
+
+def _by_leader(services: ShareServices, keys: Iterable[ShareKey]) -> dict[int, list[int]]:
+    """Map each leader's broker id to the Raft group ids of the partitions in `keys` that it
     leads. Leaders that are not connected to this broker are left out."""
     image, by_node = services.image(), dict[int, list[int]]()
-    for key in states:
+    for key in keys:
         topic = image.topics.get(key.topic_id)
         leader = services.leadership.current_leader(topic, key.partition)
         broker = None if leader is None else image.brokers.get(leader.node)
@@ -217,21 +243,38 @@ class _Change(Generic[R]):
         self._gather = Gather[R]()
         self._gather.expect()
 
-    def prepare(self, begin: Done, error: ErrorCode = ErrorCode.NONE) -> None:
+    def prepare(
+        self, update: Callable[[ShareGroup], None], begin: Done, error: ErrorCode = ErrorCode.NONE
+    ) -> None:
         """Create `__share_group_state` if necessary, and bring the metadata up to date.
 
-        Then call `begin` with NONE, or with an error code if that failed. If `error` is set,
-        `begin` gets it at once.
+        Then let `update` change which topics the group knows, and commit that before any offset
+        changes. In the other order, a crash after a deletion would make the group read its added
+        partitions again. `begin` gets NONE, the error of a step, or at once `error` if that is set.
         """
         services = self._services
 
-        def caught_up(sure: bool) -> None:
+        def prepared(error: ErrorCode) -> None:
             if not self._gather.done:
-                begin(ErrorCode.NONE if sure else error or ErrorCode.COORDINATOR_NOT_AVAILABLE)
+                begin(error)
             self._gather.arrived()
 
+        def update_group(done: Done) -> None:
+            group = services.groups.find(self._group_id).get(self._group_id, ShareGroupKind)
+            if group is None:
+                done(ErrorCode.GROUP_ID_NOT_FOUND)
+            else:
+                update(group.machine)
+                group.write(done)
+
+        def caught_up(sure: bool) -> None:
+            if sure and not self._gather.done:
+                self.write(update_group, prepared)
+            else:
+                prepared(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+
         if error:
-            caught_up(False)
+            prepared(error)
         else:
             go_on = guarded(self._context, caught_up)
             services.share_state_topic.ensure(lambda: services.catch_up(go_on))
@@ -314,7 +357,10 @@ def alter(
                 begin_at = services.share_groups.states.begin_at
                 change.write(partial(begin_at, key, each.start_offset), done)
 
-    prepare = guarded(context, partial(change.prepare, begin))
+    def remember(group: ShareGroup) -> None:
+        group.remember_topics(_sizes(services, context, [each.topic_name for each in answers]))
+
+    prepare = guarded(context, partial(change.prepare, remember, begin))
     coordinator.create(ShareGroupKind, group_id, VisibleTopics(services, context), prepare)
     return change.answer(altering.AlterShareGroupOffsetsResponse(responses=answers))
 
@@ -358,6 +404,12 @@ def _readable(
     return services.image().topic(name), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
+def _sizes(services: ShareServices, context: RequestContext, names: list[str]) -> dict[bytes, int]:
+    """Return the partition counts, by topic id, of the named topics that the client may read."""
+    topics = [_readable(services, context, name)[0] for name in names]
+    return {topic.topic_id: len(topic.partitions) for topic in topics if topic is not None}
+
+
 def delete(
     services: ShareServices,
     context: RequestContext,
@@ -388,5 +440,8 @@ def delete(
             keys = [ShareKey(request.group_id, topic.topic_id, number) for number in numbers]
             change.write(partial(services.share_groups.states.delete_each, keys), done)
 
-    change.prepare(begin)
+    def forget(group: ShareGroup) -> None:
+        group.forget_topics(_sizes(services, context, [each.topic_name for each in answers]))
+
+    change.prepare(forget, begin)
     return change.answer(deleting.DeleteShareGroupOffsetsResponse(responses=answers))

@@ -17,7 +17,14 @@ from partitions.coordinators.groups.assigned.group import A, R
 from partitions.coordinators.groups.assigned.requests import JOINS, Topics
 from partitions.coordinators.groups.classic.messages import JoinAnswer, JoinRequest, Requester
 from partitions.coordinators.groups.consumer.classic_members import TopicName
-from partitions.coordinators.groups.kinds import Assigned, Classic, CoordinatedGroup, G, restore
+from partitions.coordinators.groups.kinds import (
+    Assigned,
+    Classic,
+    CoordinatedGroup,
+    G,
+    ShareGroupKind,
+    restore,
+)
 from partitions.coordinators.groups.offsets import (
     CommittedGroup,
     CommittedGroups,
@@ -178,6 +185,12 @@ class GroupCoordinator(PartitionCoordinator):
         """Return the group with this id if it is of the given kind, or else None."""
         group = self.find(group_id)
         return group if isinstance(group, kind) else None
+
+    @only_reads
+    def first_sizes(self, group_id: str) -> Mapping[bytes, int]:
+        """Return `ShareGroup.first_sizes`, or nothing if there is no such share group."""
+        group = self.get(group_id, ShareGroupKind)
+        return {} if group is None else group.machine.first_sizes
 
     @only_reads
     def or_empty(self, group_id: str) -> CoordinatedGroup:

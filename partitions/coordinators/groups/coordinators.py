@@ -1,10 +1,11 @@
-"""Manages the group coordinators of one broker, and tells share partitions whether their group
-exists."""
+"""Manages the group coordinators of one broker, and answers the questions that partitions' leaders
+have about share groups."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from math import inf
 from typing import Any
 
 from metadata.cluster.image import ImageDelta, MetadataImage
@@ -14,6 +15,7 @@ from partitions.coordinators.groups.coordinator import GroupCoordinator, MemberM
 from partitions.coordinators.groups.kinds import ShareGroupKind
 from partitions.coordinators.groups.rewinds import Rewinds
 from partitions.coordinators.groups.settings import CoordinatorSettings
+from partitions.coordinators.groups.share.state_records import ShareKey
 from partitions.coordinators.runtime.coordinator import CoordinatorState
 from partitions.coordinators.runtime.coordinator_calls import CoordinatorCalls
 from partitions.coordinators.runtime.coordinators import (
@@ -26,7 +28,7 @@ from partitions.coordinators.runtime.state import Done
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import CONSUMER_OFFSETS
 from partitions.replicas.interface import Replica
-from raftlog.cbor_schema import Text, tuple_of
+from raftlog.cbor_schema import BOOL, Id, Int, OneOf, Text, tuple_of
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
 
@@ -34,6 +36,7 @@ CATCH_UP_AGAIN_US = 5_000_000
 """If the metadata cannot catch up with the controller, a new coordinator retries after this time.
 It is short, because until then it cannot answer for offsets of topics that it does not know."""
 SHARE_GROUP_EXISTS = "share_group_exists"
+SHARE_PARTITION_IS_ADDED = "share_partition_is_added"
 
 
 class GroupCoordinators(Coordinators[GroupCoordinator]):
@@ -137,3 +140,43 @@ class ShareGroupExistence:
         except KafkaError as refused:
             error = refused.code
         on_answer(RpcAnswer(int(error)))
+
+
+class AddedPartitions:
+    """Asks and answers whether a partition was added after a share group first got its topic.
+
+        share_partition_is_added  [group, topic id, partition]  ->  [error, is added]
+
+    A coordinator before 0.8.0 lacks the call, which counts as no.
+    """
+
+    def __init__(self, rpc: Rpc, leaders: Leaders, coordinators: GroupCoordinators) -> None:
+        answer = tuple_of(error=OneOf(ErrorCode), is_added=BOOL)
+        self._calls = CoordinatorCalls(rpc, leaders, coordinators, answer)
+        self._coordinators = coordinators
+        arguments = tuple_of(group_id=Text(ID_BYTES_MAX), topic_id=Id(16), partition=Int(0))
+        rpc.serve(SHARE_PARTITION_IS_ADDED, arguments, self._serve)
+
+    def ask(self, key: ShareKey, done: Callable[[ErrorCode, bool], None]) -> None:
+        self._calls.call(
+            key.group_id,
+            SHARE_PARTITION_IS_ADDED,
+            list(key),
+            done=lambda answer: done(*answer),
+            failed=lambda error: done(error, False),
+            unsupported=lambda: done(ErrorCode.NONE, False),
+        )
+
+    def _serve(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
+        group_id, topic_id, partition = arguments
+        try:
+            coordinator = self._coordinators.find(group_id)
+        except KafkaError as refused:
+            on_answer(RpcAnswer([int(refused.code), False]))
+            return
+
+        def confirmed(error: ErrorCode) -> None:
+            first_size = coordinator.first_sizes(group_id).get(topic_id, inf)
+            on_answer(RpcAnswer([int(error), partition >= first_size]))
+
+        coordinator.confirm(confirmed)  # a deposed coordinator may not know the topic

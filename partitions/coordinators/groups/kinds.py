@@ -79,6 +79,7 @@ class Host(Protocol):
     reactor: Reactor
     settings: Callable[[], CoordinatorSettings]
     name_of: classic_members.TopicName
+    knows_topics: bool
     rebalance_log: RebalanceLog
 
     def get(self, group_id: str, kind: type[G]) -> G | None:
@@ -599,6 +600,13 @@ class ShareGroupKind(Assigned[MemberHeartbeat, HeartbeatAnswer]):
 
     def new_machine(self, group_id: str, settings: CoordinatorSettings) -> ShareGroup:
         return ShareGroup(group_id, settings.share_groups)
+
+    def expire(self) -> None:
+        """Forget deleted topics. The share group itself never expires."""
+        if self._host.knows_topics:
+            topic_ids, name_of = self.machine.first_sizes, self._host.name_of
+            self.machine.forget_topics([each for each in topic_ids if name_of(each) is None])
+            self.settle()
 
     def succeed(self, former: CoordinatedGroup, topics: Topics) -> None:
         """Refuse to replace any other group by a share group, even an empty one, because that group

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import ClassVar
 
 from partitions.coordinators.groups.assigned.assignors import (
@@ -20,10 +20,19 @@ from partitions.coordinators.groups.assigned.members import (
     Subscription,
     TopicIdPartition,
 )
-from partitions.coordinators.groups.assigned.requests import MemberHeartbeat
+from partitions.coordinators.groups.assigned.records import KeyKind
+from partitions.coordinators.groups.assigned.requests import MemberHeartbeat, Topics
 from partitions.coordinators.groups.assigned.subscribers import SubscriberGroup
-from partitions.coordinators.groups.share.records import LAYOUT
+from partitions.coordinators.groups.settings import ConsumerGroupSettings
+from partitions.coordinators.groups.share.records import (
+    LAYOUT,
+    decode_first_sizes,
+    encode_group_epoch,
+)
 from raftlog.only_reads import only_reads
+
+TOPICS_MAX = 20_000
+"""The topics whose first size one group remembers. They take 420 kB of its record."""
 
 
 def assign_simple(members: Sequence[Subscriber], sizes: Mapping[bytes, int]) -> Assignments:
@@ -70,6 +79,44 @@ class ShareGroup(SubscriberGroup):
 
     layout = LAYOUT
     assignors: ClassVar[Mapping[str, Assignor]] = {"simple": assign_simple}
+
+    def __init__(self, group_id: str, settings: ConsumerGroupSettings) -> None:
+        super().__init__(group_id, settings)
+        self.first_sizes: dict[bytes, int] = {}
+        """By topic id, the number of partitions when the group first got the topic.
+
+        `share.auto.offset.reset` applies only to those. The group reads partitions that were added
+        later from their start, because all their records are newer than its subscription.
+        """
+
+    def remember_topics(self, sizes: Mapping[bytes, int]) -> None:
+        """Record the number of partitions of those topics that are new to the group."""
+        new = sorted(sizes.keys() - self.first_sizes.keys())
+        for topic_id in new[: TOPICS_MAX - len(self.first_sizes)]:
+            self.first_sizes[topic_id] = sizes[topic_id]
+            self._change(KeyKind.SHARE_GROUP)
+
+    def forget_topics(self, topic_ids: Iterable[bytes]) -> None:
+        """Let the group start like a new one if it gets these topics again."""
+        for topic_id in topic_ids:
+            if self.first_sizes.pop(topic_id, None) is not None:
+                self._change(KeyKind.SHARE_GROUP)
+
+    def update_epoch(self, topics: Topics) -> None:
+        before = self._topics.sizes
+        super().update_epoch(topics)
+        if self._topics.sizes is not before:  # the topics were looked up again
+            self.remember_topics(self._topics.sizes)
+
+    def encode_record(self, kind: KeyKind) -> bytes:
+        return encode_group_epoch(self._epoch, self.first_sizes.items())
+
+    def on_record(self, kind: KeyKind, value: bytes) -> None:
+        if kind is KeyKind.SHARE_GROUP:
+            self.first_sizes = decode_first_sizes(value)
+
+    def on_erased(self) -> None:
+        self.first_sizes.clear()
 
     def is_full(self, request: MemberHeartbeat) -> bool:
         """The topics are the only field that a share group's heartbeat may omit as unchanged."""

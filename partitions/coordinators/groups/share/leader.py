@@ -256,8 +256,24 @@ class LedSharePartition:
         return rules
 
     def _find_start(self, found: Callable[[int], None]) -> None:
-        """Call `found` with the offset at which a new group starts, according to
-        share.auto.offset.reset. A read from the disk that fails is retried."""
+        """Call `found` with the group's start offset in a partition that is new to it."""
+
+        def answered(error: ErrorCode, is_added: bool) -> None:
+            if self.closed is not None:
+                return
+            if error is not ErrorCode.NONE:
+                again = partial(self._find_start, found)
+                self._reactor.call_at(self._reactor.now_us() + AGAIN_US, again)
+            elif is_added:
+                found(self.replica.log_start_offset)
+            else:
+                self._find_reset_offset(found)
+
+        self._leader.is_added(self.key, answered)
+
+    def _find_reset_offset(self, found: Callable[[int], None]) -> None:
+        """Call `found` with the offset that share.auto.offset.reset selects. A read from the disk
+        that fails is retried."""
         age_ms, replica = self._leader.rules(self.key.group_id).first_age_ms, self.replica
         if age_ms in (0, inf):
             found(replica.log_start_offset if age_ms else replica.high_watermark)
@@ -543,15 +559,18 @@ class ShareLeader:
         self,
         reactor: Reactor,
         exists: Callable[[str, Done], None],
+        is_added: Callable[[ShareKey, Callable[[ErrorCode, bool], None]], None],
         states: ShareStates,
         rules: Callable[[str], GroupRules],
         catch_up: CatchUp,
         write_dead_letters: Callable[[LedSharePartition], None],
     ) -> None:
         """`exists` asks a group's coordinator whether that share group exists
-        (`ShareGroupExistence.ask`). `rules` returns a share group's settings by its id."""
+        (`ShareGroupExistence.ask`), and `is_added` is `AddedPartitions.ask`. `rules` returns a
+        share group's settings by its id."""
         self.reactor = reactor
         self.exists = exists
+        self.is_added = is_added
         self.states = states
         self.rules = rules
         self.catch_up = catch_up

@@ -3,6 +3,8 @@ those of consumer groups with fewer fields."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from partitions.coordinators.groups.assigned.members import (
     AssignmentPosition,
     MemberState,
@@ -23,8 +25,18 @@ from partitions.wire import consumer_records as schema
 from partitions.wire import encode_data
 
 
-def encode_group_epoch(value: GroupEpoch) -> bytes:
-    return encode_data(schema.ShareGroupValue(epoch=value.epoch, topics_hash=value.topics_hash), 0)
+def encode_group_epoch(value: GroupEpoch, first_sizes: Iterable[tuple[bytes, int]] = ()) -> bytes:
+    """Encode the group's record. `first_sizes` is a tagged field of our own, which Kafka's tools
+    and releases before 0.8.0 skip."""
+    record = schema.ShareGroupValue(epoch=value.epoch, topics_hash=value.topics_hash)
+    if sizes := [schema.TopicSize(topic_id=topic, partitions=n) for topic, n in first_sizes]:
+        record.first_sizes = sizes
+    return encode_data(record, 0)
+
+
+def decode_first_sizes(data: bytes) -> dict[bytes, int]:
+    value = read_value(schema.ShareGroupValue, data)
+    return {each.topic_id: each.partitions for each in value.first_sizes}
 
 
 def decode_group_epoch(data: bytes) -> GroupEpoch:

@@ -139,22 +139,23 @@ class Member:
     """A member with a connection of its own."""
 
     def __init__(
-        self, services: FakeServices, name: str, connection: int, group: str = GROUP
+        self, services: FakeServices, name: str, connection: int, group: str = GROUP, partition=0
     ) -> None:
         self.client = Client(services, connection_id=connection)
         self.services = services
         self.name = {"group_id": group, "member_id": name}
         self.epoch = 0
+        self.partition = partition
 
     def send_fetch(
         self, *acknowledged: tuple[int, int, AcknowledgeType], records: int = 100, wait: int = 500
     ) -> None:
-        """A ShareFetch of t-0, with acknowledgements."""
+        """A ShareFetch of its partition of `t`, with acknowledgements."""
         batches = [
             F.AcknowledgementBatch(first_offset=a, last_offset=b, acknowledge_types=[kind])
             for a, b, kind in acknowledged
         ]
-        part = F.FetchPartition(partition_index=0, acknowledgement_batches=batches)
+        part = F.FetchPartition(partition_index=self.partition, acknowledgement_batches=batches)
         body = F.ShareFetchRequest(
             **self.name,
             share_session_epoch=self.epoch,
@@ -184,11 +185,13 @@ class Member:
     def acknowledge(
         self, first: int, last: int, kind: AcknowledgeType = AcknowledgeType.ACCEPT
     ) -> None:
-        """Send a ShareAcknowledge for t-0."""
+        """Send a ShareAcknowledge for its partition of `t`."""
         batch = A.AcknowledgementBatch(
             first_offset=first, last_offset=last, acknowledge_types=[kind]
         )
-        part = A.AcknowledgePartition(partition_index=0, acknowledgement_batches=[batch])
+        part = A.AcknowledgePartition(
+            partition_index=self.partition, acknowledgement_batches=[batch]
+        )
         body = A.ShareAcknowledgeRequest(
             **self.name,
             share_session_epoch=self.epoch,

@@ -8,13 +8,15 @@ import pytest
 from structlog.testing import capture_logs
 
 from partitions import wire
+from partitions.coordinators.groups.share.group import ShareGroup
 from partitions.coordinators.groups.share.share_partition import AcknowledgeType
 from partitions.coordinators.runtime.coordinator import CoordinatorState
 from partitions.errors import ErrorCode
+from partitions.internal_topics import CONSUMER_OFFSETS
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.api.groupkit import ask, go_on
-from tests.partitions.api.share_groups.kit import GROUP, Member, heartbeat, sharing
+from tests.partitions.api.share_groups.kit import GROUP, Member, heartbeat, sharing, spans
 
 
 @pytest.fixture
@@ -124,12 +126,16 @@ def test_not_while_there_are_members(services: FakeServices) -> None:
     assert alter(services, 2).error_code == ErrorCode.NON_EMPTY_GROUP
 
 
-def test_they_are_forgotten(services: FakeServices) -> None:
+def delete_offsets(services):
     m = wire.delete_share_group_offsets
     topic = m.DeleteShareGroupOffsetsRequestTopic(topic_name="t")
     body = m.DeleteShareGroupOffsetsRequest(group_id=GROUP, topics=[topic])
     (answer,) = ask(services, 92, 0, body).responses
     assert answer.error_code == 0
+
+
+def test_they_are_forgotten(services: FakeServices) -> None:
+    delete_offsets(services)
     assert offsets(services) == {}
 
 
@@ -179,3 +185,86 @@ def test_changes_are_audited(services: FakeServices) -> None:
         ("ALTER_SHARE_GROUP_OFFSETS", f"offset:{GROUP} t-0", "NONE"),
         ("DELETE_SHARE_GROUP_OFFSETS", f"offset:{GROUP} t", "NONE"),
     ]
+
+
+@pytest.fixture
+def at_latest():
+    """GROUP starts at the end. It has got `t` with one partition, and its member has left."""
+    services, _ = sharing(first_age_ms=0)
+    heartbeat(services, GROUP, "any", -1)
+    return services
+
+
+def add_partition(services):
+    """Afterwards, `t` has two partitions with three records each."""
+    for replica in services.add_topic("t", 2):
+        for _ in range(3):
+            replica.store()
+
+
+def fail_over(services):
+    replica = services.replicas[services.topics[CONSUMER_OFFSETS].topic_id, 0]
+    former = services.groups.find(GROUP)
+    replica.leader_epoch += 1
+    services.groups.leadership(replica)
+    go_on(services)
+    assert services.groups.find(GROUP) is not former
+
+
+def delivered(services, group=GROUP):
+    """What a new member gets from each of the two partitions."""
+    assert heartbeat(services, group, "new", 0, "t").error_code == 0
+    members = [Member(services, f"m{n}", n, group, partition=n) for n in range(2)]
+    for member in members:
+        member.send_fetch()
+    for _ in range(4):
+        go_on(services)
+    services.reactor.advance(600_000)
+    return [spans(member.receive()) for member in members]
+
+
+def test_an_added_partition_counts_as_lag_and_is_read_from_its_start(at_latest):
+    add_partition(at_latest)
+    fail_over(at_latest)
+    assert offsets(at_latest) == {("t", 1): (0, 3)}
+    assert delivered(at_latest) == [[], [(0, 2)]]
+
+
+def test_a_new_group_replays_nothing(at_latest):
+    add_partition(at_latest)
+    assert delivered(at_latest, "later") == [[], []]
+
+
+def test_a_group_whose_offsets_were_deleted_replays_nothing(at_latest):
+    add_partition(at_latest)
+    delete_offsets(at_latest)
+    fail_over(at_latest)
+    assert delivered(at_latest) == [[], []]
+
+
+def test_a_group_of_an_earlier_release_replays_nothing(monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(ShareGroup, "remember_topics", lambda self, sizes: None)
+        services, _ = sharing(first_age_ms=0)
+    add_partition(services)
+    fail_over(services)
+    assert delivered(services) == [[], []]
+
+
+def test_a_group_also_gets_a_topic_when_its_offsets_are_set(at_latest):
+    delete_offsets(at_latest)
+    alter(at_latest, 1)
+    add_partition(at_latest)
+    fail_over(at_latest)
+    assert delivered(at_latest) == [[(1, 2)], [(0, 2)]]
+
+
+def test_a_group_forgets_only_deleted_topics(at_latest):
+    coordinator = at_latest.groups.find(GROUP)
+    coordinator.know_topics()
+    for expected in (1, 0):
+        coordinator.expire()
+        go_on(at_latest)
+        assert len(coordinator.first_sizes(GROUP)) == expected
+        at_latest.topics.pop("t", None)
+        at_latest.refresh()
