@@ -8,7 +8,6 @@ import time
 from collections.abc import AsyncGenerator, AsyncIterable
 from contextlib import aclosing
 from errno import EEXIST
-from operator import index
 from pathlib import Path
 from random import SystemRandom
 from uuid import uuid4
@@ -138,8 +137,8 @@ def restore(
     """
     file, directory = arguments.path("file", file), Path(arguments.path("directory", directory))
     check_address(address)
-    if bump_revision is not None and not 0 < index(bump_revision) <= BUMP_MAX:
-        raise Misconfigured(f"a revision can be bumped by 1 to {BUMP_MAX}, not by {bump_revision}")
+    if bump_revision is not None and arguments.whole("bump_revision", bump_revision, 1) > BUMP_MAX:
+        raise Misconfigured(f"a revision can be bumped by at most {BUMP_MAX}")
     if directory.is_dir():
         _check_empty(OsFileSystem(directory), str(directory))
     elif directory.exists():

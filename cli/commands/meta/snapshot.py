@@ -122,11 +122,12 @@ def restore(
     and watchers of the old store are told to read everything again.
     """
     from metadata.host.snapshots import restore
+    from metadata.store.errors import InvalidRequest
     from raftlog.errors import Misconfigured
 
     configure("text", "stderr")
     try:
         restore(file, directory, str(address), bump_revision=bump_revision)
-    except (Misconfigured, OSError) as error:
+    except (InvalidRequest, Misconfigured, OSError) as error:
         raise PreconditionFailed(str(error)) from error
     emit_record(output, {"directory": str(directory), "address": str(address)})

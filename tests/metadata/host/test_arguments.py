@@ -61,6 +61,7 @@ OF_OPTIONS = {
     **WRONG,
     "peers": (*NO_LIST, ["x"], ["[127.0.0..1]:1"]),
     "timeout": (*NO_SECONDS, None, 0, -1, math.inf),
+    "bump_revision": (*NO_REVISION, 0, 10**12 + 1),
     "limits": (*NEVER, 5, (1, 2)),
     "secret": (*NO_TEXT, None, "\ud800"),
     "peer_secret": (*NO_TEXT, "\ud800"),
