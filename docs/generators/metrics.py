@@ -19,7 +19,7 @@ broker) serves GET requests there:
 
 - `/metrics`: Prometheus' text format 0.0.4; OpenMetrics 1.0 if the Accept header names it.
 - `/livez`: 200 while the broker's event loop and its engine run, 503 or no response otherwise.
-- `/can-stop`: 200 when the cluster [can do without](../operate/operating.md#restart-brokers) this
+- `/can-stop`: 200 when the cluster [can do without](../operate/operating.md#rolling-restart) this
   broker, else 503 with the partitions and quorums that need it.
 - `/readyz`: 200 when the broker is ready for clients, else 503 with the reasons; as JSON if the
   Accept header names `application/json`. A broker is ready if it is registered, not fenced and not

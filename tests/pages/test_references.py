@@ -32,9 +32,9 @@ PAGE_IN_CODE = re.compile(r"\bdocs/[\w/-]+\.md\b")
 
 @cache
 def anchors(page: Path) -> set[str]:
-    """The anchors of a page's headings, by GitHub's rules."""
+    """The anchors of a page's headings, by GitHub's rules, and those kept for released links."""
     seen: Counter[str] = Counter()
-    found = set()
+    found = set(re.findall(r'<a id="([\w-]+)">', page.read_text(encoding="utf-8")))
     for heading in HEADING.findall(FENCED.sub("", page.read_text(encoding="utf-8"))):
         name = re.sub(r"[^\w -]", "", LINK.sub("", heading).lower()).replace(" ", "-")
         found.add(f"{name}-{seen[name]}" if seen[name] else name)
@@ -70,7 +70,7 @@ def kafka_names() -> set[str]:
     """Settings, features and fields of responses whose names look like our modules."""
     settings = (ROOT / "docs/reference/configuration.md").read_text(encoding="utf-8")
     listed = re.findall(r"^[|-] `([a-z.]+)`", settings, re.MULTILINE)
-    differences = (ROOT / "docs/reference/differences.md").read_text(encoding="utf-8")
+    differences = (ROOT / "docs/reference/responses.md").read_text(encoding="utf-8")
     listed += re.findall(r"`(partitions\.[a-z_.]+)`", differences.partition("field by field")[2])
     return {*listed, "metadata.version", "metadata.max.age.ms", "metadata.broker.list"}
 
