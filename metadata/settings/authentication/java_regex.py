@@ -8,12 +8,16 @@ characters. What has no translation is refused.
 from __future__ import annotations
 
 import re
-from typing import Final
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final, TypeVar
 
 MATCH_S: Final = 0.05
 """One search may take this many seconds, since some patterns backtrack for very long on some
 names."""
+ATTEMPTS: Final = 3
 
+T = TypeVar("T")
 Replacement = list[str | int]
 """A parsed replacement is a list of literal texts and numbers of capturing groups."""
 
@@ -74,7 +78,7 @@ _REFERENCE: Final = re.compile(r"\\(.)|\$\{(\w+)\}|\$([0-9]{1,9})|(.)", re.DOTAL
 
 class JavaPattern:
     """A compiled Java regular expression, like `java.util.regex.Pattern`. Matching raises
-    TimeoutError after MATCH_S seconds."""
+    TimeoutError after ATTEMPTS times MATCH_S seconds."""
 
     def __init__(self, text: str) -> None:
         """Compile the pattern. Raises ValueError if it is invalid, or has no translation."""
@@ -87,7 +91,7 @@ class JavaPattern:
 
     def matches(self, text: str) -> bool:
         """Return whether the pattern matches the whole text."""
-        return self._compiled.fullmatch(text, timeout=MATCH_S) is not None
+        return _limited(self._compiled.fullmatch, text, 0) is not None
 
     def replacement(self, text: str, *, strict: bool) -> Replacement:
         """Parse a Java replacement string with `$1`, `${name}` and backslash escapes.
@@ -114,7 +118,7 @@ class JavaPattern:
     def replace(self, text: str, replacement: Replacement, *, every: bool) -> str:
         """Replace the first match in the text, or all matches if `every` is true."""
         parts, end, start = [], 0, 0
-        while start <= len(text) and (found := self._compiled.search(text, start, timeout=MATCH_S)):
+        while start <= len(text) and (found := _limited(self._compiled.search, text, start)):
             parts.append(text[end : found.start()])
             parts += [each if isinstance(each, str) else found[each] or "" for each in replacement]
             end = found.end()
@@ -122,6 +126,19 @@ class JavaPattern:
             if not every:
                 break
         return "".join(parts) + text[end:]
+
+
+def _limited(search: Callable[..., T], text: str, start: int) -> T:
+    """Run a search with a time limit that only a slow pattern reaches.
+
+    The library counts the CPU time of the whole process. So the search keeps the GIL, or other
+    threads would use up its time. It is also repeated, because threads outside of Python and a
+    paused virtual machine still can.
+    """
+    for _ in range(ATTEMPTS - 1):
+        with suppress(TimeoutError):
+            return search(text, start, concurrent=False, timeout=MATCH_S)
+    return search(text, start, concurrent=False, timeout=MATCH_S)
 
 
 def _unquoted(found: re.Match[str]) -> str:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest.mock import DEFAULT, Mock
+
 import pytest
 
 from metadata.settings.authentication.java_regex import JavaPattern
@@ -90,3 +92,17 @@ def test_replacements(replacement: str, result: str) -> None:
 def test_what_java_refuses(pattern: str) -> None:
     with pytest.raises(ValueError):
         JavaPattern(pattern)
+
+
+def test_a_search_that_was_held_up_is_repeated():
+    pattern = JavaPattern("a+")
+    pattern._compiled = library = Mock(wraps=pattern._compiled)
+    for search in (library.fullmatch, library.search):
+        search.side_effect = [TimeoutError, TimeoutError, DEFAULT]
+    assert pattern.matches("aa")
+    assert pattern.replace("aab", ["c"], every=False) == "cb"
+
+
+def test_a_pattern_that_backtracks_is_refused():
+    with pytest.raises(TimeoutError):
+        JavaPattern(r"(a|aa)+\1b").matches("a" * 200 + "cb")
