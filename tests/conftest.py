@@ -25,7 +25,7 @@ from cli.terminal.output import note
 from partitions.tools import notices
 from partitions.tools.destination import has_profile
 from raftlog.boundary import watching
-from tests import own_process
+from tests import own_process, skips
 
 # Started in the background, or under nohup: processes that tests start would inherit what is
 # ignored, and go on when a test ends them.
@@ -103,6 +103,7 @@ def pytest_timeout_set_timer(item: pytest.Item, settings: pytest_timeout.Setting
 
 def pytest_configure(config: pytest.Config) -> None:
     """The default `-m` of pyproject.toml does not hide a test that is asked for by name."""
+    config.pluginmanager.register(skips)
     is_default = config.option.markexpr in config.getini("addopts")
     if is_default and all("::" in each for each in config.getoption("file_or_dir") or [""]):
         config.option.markexpr = ""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import runpy
 import subprocess
 import sys
@@ -206,3 +207,31 @@ def test_constraints_pin_every_dependency_within_its_range() -> None:
         assert pins.get(canonicalize_name(each.name), "0") in each.specifier, (
             f"{each}: run `make constraints`"
         )
+
+
+SKIPS = """
+import pytest
+def test_package(): pytest.skip("kcat is not installed")
+def test_root(): pytest.skip("needs root")
+@pytest.mark.skipif(True, reason="nginx is not installed")
+def test_marked(): pass
+"""
+
+
+@pytest.mark.parametrize(
+    ("ci", "totals"), [("", "4 skipped"), ("true", "1 failed, 1 skipped, 2 errors")]
+)
+def test_only_ci_fails_for_a_skip_that_is_not_listed(tmp_path, ci, totals):
+    (tmp_path / "test_some.py").write_text(SKIPS)
+    (tmp_path / "test_all.py").write_text("import pytest; pytest.importorskip('no_such_package')")
+    done = subprocess.run(
+        [sys.executable, "-m", "pytest", "-p", "tests.skips", "--continue-on-collection-errors"],
+        cwd=tmp_path,
+        env=os.environ
+        | {"CI": ci, "PYTHONPATH": str(SCRIPTS.parent), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert f"= {totals} in " in done.stdout
+    assert done.returncode == bool(ci)

@@ -47,6 +47,7 @@ def in_checkout(site):
     return machine
 
 
+@pytest.mark.guard
 def test_readme(site):
     machine = in_checkout(site)
     with reading("../README.md", machine) as page:
@@ -61,6 +62,7 @@ def test_readme(site):
             page.take(text)
 
 
+@pytest.mark.guard
 def test_the_failover_test_of_the_readme(site):
     """It runs outside the checkout, as in a reader's project, so our pytest settings do not
     apply."""

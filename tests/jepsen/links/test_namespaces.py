@@ -13,7 +13,8 @@ from jepsen.links.namespaces import TOOLS, missing, open_switch
 from tests.live.waiting import wait_for
 
 
-@pytest.mark.skipif(os.geteuid() or not all(map(which, TOOLS)), reason="needs root and nftables")
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+@pytest.mark.skipif(not all(map(which, TOOLS)), reason="iproute2 or nftables is not installed")
 @pytest.mark.parametrize("effect", ["cut", "loss"])
 def test_dropped_packets_are_counted_by_link_and_stay_so(effect) -> None:
     if why := missing():

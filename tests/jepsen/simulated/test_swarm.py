@@ -166,8 +166,12 @@ def test_a_seed_gives_the_same_run_in_another_process():
 )
 def test_fixed_seeds(seeds):
     """`make swarm` takes fresh ones."""
-    for outcome in sweep([plan_of(seed) for seed in seeds], os.cpu_count() or 1):
-        assert outcome.verdict.valid, (outcome.plan.command(), outcome.verdict.anomalies)
+    failures = [
+        f"{outcome.plan.command()}: {outcome.verdict.anomalies}"
+        for outcome in sweep([plan_of(seed) for seed in seeds], os.cpu_count() or 1)
+        if not outcome.verdict.valid
+    ]
+    assert not failures, "\n".join(failures)
 
 
 @pytest.mark.sim
