@@ -104,14 +104,15 @@ class PartitionCoordinator:
             self._restore(),
             self._loaded,
             self._not_loaded,
-            self._seen,
+            self._note_rewound_ids,
         )
 
     def _start(self) -> None:
         self._loader.start()
 
-    def _seen(self, batches: Batches) -> None:
-        """Let a subclass inspect the raw batches of the log, in order, while they are loaded."""
+    def _note_rewound_ids(self, batches: Batches) -> None:
+        """Let a subclass find the ids that were last written before a forced recovery or a
+        restore. It gets the raw batches of the log, in order, while they are loaded."""
 
     def _restore(self) -> Iterator[None]:
         """Let a subclass build its state from the loaded records before it becomes active. This is

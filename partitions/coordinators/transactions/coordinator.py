@@ -116,7 +116,7 @@ class TransactionCoordinator(PartitionCoordinator):
         self._timed_out = timed_out
         self._unheard = unheard
         self._queues = RequestQueues(reactor)
-        self._timers = Deadlines[str](reactor, self._look, PAUSED_US)
+        self._timers = Deadlines[str](reactor, self._abort_if_expired, PAUSED_US)
         self._adds: dict[tuple[str, Producer], list[tuple[frozenset[TopicPartition], Done]]] = {}
         """`add_partitions` calls that wait behind earlier requests, by (transactional id,
         producer). The calls of one list become one record."""
@@ -141,7 +141,8 @@ class TransactionCoordinator(PartitionCoordinator):
 
     # --- life cycle
 
-    def _seen(self, batches: Batches) -> None:
+    def _note_rewound_ids(self, batches: Batches) -> None:
+        """Collect the ids whose last record precedes the rewind of this log."""
         for header, batch in batches:
             is_old = header.base_offset < self._rewound_at
             if is_old or self._outdated:
@@ -149,18 +150,21 @@ class TransactionCoordinator(PartitionCoordinator):
                 last_values(batch, header, values)
                 changes = filter(None, [records.decode(key, None) for key in values])
                 names = [change.key.transactional_id for change in changes]
-                (self._outdated.update if is_old else self._outdated.difference_update)(names)
+                if is_old:
+                    self._outdated.update(names)
+                else:
+                    self._outdated.difference_update(names)
 
     def _restore(self) -> Iterator[None]:
         self._outdated &= self._committed.by_id.keys()
         for some in slices(list(self._committed.by_id.items()), SLICE_IDS):
-            for name, known in some:
+            for name, current in some:
                 # A decided transaction blocks its id from the start, so that no request overtakes
                 # the markers that `_resume` sends later.
-                if known.is_ending:
+                if current.is_ending:
                     self._queues.occupy(name)
-                if known.is_ending or known.status is TransactionStatus.ONGOING:
-                    self._unfinished.append((name, known))
+                if current.is_ending or current.status is TransactionStatus.ONGOING:
+                    self._unfinished.append((name, current))
             yield
 
     def _activate(self) -> None:
@@ -169,9 +173,11 @@ class TransactionCoordinator(PartitionCoordinator):
     def _resume(self) -> Iterator[None]:
         unfinished, self._unfinished = self._unfinished, []
         for some in slices(unfinished, SLICE_IDS):
-            for name, known in some:
-                resume = self._send_markers if known.is_ending else self._watch
-                resume(name, known)
+            for name, current in some:
+                if current.is_ending:
+                    self._send_markers(name, current)
+                else:
+                    self._watch(name, current)
             yield
 
     def _drop(self) -> None:
@@ -239,28 +245,28 @@ class TransactionCoordinator(PartitionCoordinator):
 
     # --- the end of transactions
 
-    def _send_markers(self, name: str, known: Transaction) -> None:
+    def _send_markers(self, name: str, current: Transaction) -> None:
         end = TransactionEnd(
-            known.producer_id,
-            known.epoch,
+            current.producer_id,
+            current.epoch,
             self.epoch,
-            known.commits,
-            known.version >= BUMPS_EPOCH,
+            current.commits,
+            current.version >= BUMPS_EPOCH,
         )
-        done = partial(self._marked, name, known)
-        self._markers.send(end, known.partitions, done, self._is_active)
+        done = partial(self._marked, name, current)
+        self._markers.send(end, current.partitions, done, self._is_active)
 
     def _is_active(self) -> bool:
         return self.state is CoordinatorState.ACTIVE
 
-    def _marked(self, name: str, known: Transaction) -> None:
+    def _marked(self, name: str, current: Transaction) -> None:
         """Write the Complete record of a transaction whose markers are all written, and let the
         next request for its transactional id run.
 
         That request need not wait until the Complete record is committed, because its own record
         comes later in the same log.
         """
-        finished = self._finished[name] = transaction.finish(known, self._reactor.wall_ms())
+        finished = self._finished[name] = transaction.finish(current, self._reactor.wall_ms())
         self._write_finished(name, finished)
         self._marker_timers.forget(name)
         self._answer_commits(name)
@@ -289,26 +295,26 @@ class TransactionCoordinator(PartitionCoordinator):
 
         self._submit([StateChange(TransactionKey(name), finished)], written)
 
-    def _watch(self, name: str, known: Transaction) -> None:
+    def _watch(self, name: str, current: Transaction) -> None:
         """Set the timer that aborts an open transaction at its timeout. The timer fires at once if
         the transaction was already open when a forced recovery or a restore truncated this
         coordinator's log."""
-        open_ms = max(0, self._reactor.wall_ms() - known.started_ms)
-        left_us = 0 if name in self._outdated else 1000 * max(0, known.timeout_ms - open_ms)
+        open_ms = max(0, self._reactor.wall_ms() - current.started_ms)
+        left_us = 0 if name in self._outdated else 1000 * max(0, current.timeout_ms - open_ms)
         self._timers.set(name, self._reactor.now_us() + left_us)
 
-    def _look(self, name: str, passed_us: int) -> None:
+    def _abort_if_expired(self, name: str, passed_us: int) -> None:
         def abort() -> None:
-            known = self.get(name)
-            if known is None or known.status is not TransactionStatus.ONGOING:
+            current = self.get(name)
+            if current is None or current.status is not TransactionStatus.ONGOING:
                 return
             # A start in the future is that of a wrong clock. Then the timer alone decides.
-            is_young = 0 <= self._reactor.wall_ms() - known.started_ms < known.timeout_ms
+            is_young = 0 <= self._reactor.wall_ms() - current.started_ms < current.timeout_ms
             if is_young and name not in self._outdated:
-                self._watch(name, known)
+                self._watch(name, current)
                 return
             log.info("aborting a transaction that timed out", transactional_id=name)
-            self._write(name, self._fenced(name, known), aborted)
+            self._write(name, self._fenced(name, current), aborted)
 
         def aborted(error: ErrorCode) -> None:
             if error is ErrorCode.NONE:
@@ -334,28 +340,28 @@ class TransactionCoordinator(PartitionCoordinator):
             done(error, NO_PRODUCER)
 
         def run() -> None:
-            known = self.get(name)
-            if known is not None and known.status is TransactionStatus.ONGOING:
-                self._init_after_abort(name, known, timeout_ms, expected, done)
-            elif known is None and self._committed.live_bytes > LIVE_BYTES_MAX:
+            current = self.get(name)
+            if current is not None and current.status is TransactionStatus.ONGOING:
+                self._init_after_abort(name, current, timeout_ms, expected, done)
+            elif current is None and self._committed.live_bytes > LIVE_BYTES_MAX:
                 self._answer(ErrorCode.POLICY_VIOLATION, refuse)
             else:
-                if known is not None and expected.id == NONE:
-                    known = self._past_lost_epochs(name, known)
-                begin = partial(transaction.begin_producer, known, timeout_ms, expected)
-                self._with_fresh_id(name, known, begin, done)
+                if current is not None and expected.id == NONE:
+                    current = self._past_lost_epochs(name, current)
+                begin = partial(transaction.begin_producer, current, timeout_ms, expected)
+                self._with_fresh_id(name, current, begin, done)
 
         self._queues.enter(name, run, refuse)
 
     def _init_after_abort(
         self,
         name: str,
-        known: Transaction,
+        current: Transaction,
         timeout_ms: int,
         expected: Producer,
         done: OnProducer,
     ) -> None:
-        if expected.id != NONE and expected != (known.producer_id, known.epoch):
+        if expected.id != NONE and expected != (current.producer_id, current.epoch):
             self._answer(ErrorCode.PRODUCER_FENCED, lambda error: done(error, NO_PRODUCER))
             return
 
@@ -365,27 +371,27 @@ class TransactionCoordinator(PartitionCoordinator):
             else:
                 done(error, NO_PRODUCER)
 
-        self._write(name, self._fenced(name, known), aborting)
+        self._write(name, self._fenced(name, current), aborting)
 
-    def _fenced(self, name: str, known: Transaction) -> Transaction:
-        return transaction.fence(self._past_lost_epochs(name, known), self._reactor.wall_ms())
+    def _fenced(self, name: str, current: Transaction) -> Transaction:
+        return transaction.fence(self._past_lost_epochs(name, current), self._reactor.wall_ms())
 
-    def _past_lost_epochs(self, name: str, known: Transaction) -> Transaction:
-        """Return `known` with its producer epoch raised to the maximum, if the transactional id was
-        last written before a forced recovery or a restore truncated this coordinator's log.
+    def _past_lost_epochs(self, name: str, current: Transaction) -> Transaction:
+        """Return `current` with its producer epoch raised to the maximum, if the transactional id
+        was last written before a forced recovery or a restore truncated this coordinator's log.
         Otherwise return it unchanged.
 
         With its epochs used up, the id gets a new producer id. That avoids reusing epochs that the
         lost records may have handed out.
         """
         if name not in self._outdated:
-            return known
-        return known._replace(epoch=max(known.epoch, LAST_EPOCH))
+            return current
+        return current._replace(epoch=max(current.epoch, LAST_EPOCH))
 
     def _with_fresh_id(
         self,
         name: str,
-        known: Transaction | None,
+        current: Transaction | None,
         change: Callable[[int, int], Transaction],
         done: OnProducer,
     ) -> None:
@@ -394,8 +400,8 @@ class TransactionCoordinator(PartitionCoordinator):
 
         `change` takes the new producer id (or -1) and the current time, and returns the next state.
         """
-        if not transaction.needs_producer_id(known):
-            self._change(name, known, partial(change, NONE), done)
+        if not transaction.needs_producer_id(current):
+            self._change(name, current, partial(change, NONE), done)
             return
         self._queues.occupy(name)
 
@@ -403,7 +409,7 @@ class TransactionCoordinator(PartitionCoordinator):
             if not self._is_active():
                 error = ErrorCode.NOT_COORDINATOR
             if error is ErrorCode.NONE:
-                self._change(name, known, partial(change, fresh_id), done)
+                self._change(name, current, partial(change, fresh_id), done)
             else:
                 done(error, NO_PRODUCER)
                 self._queues.release(name)
@@ -413,7 +419,7 @@ class TransactionCoordinator(PartitionCoordinator):
     def _change(
         self,
         name: str,
-        known: Transaction | None,
+        current: Transaction | None,
         change: Callable[[int], Transaction],
         done: OnProducer,
     ) -> None:
@@ -426,7 +432,7 @@ class TransactionCoordinator(PartitionCoordinator):
         producer = Producer(value.producer_id, value.epoch)
         if value.next_producer_id != NONE:
             producer = Producer(value.next_producer_id, 0)
-        if value is known:
+        if value is current:
             self._answer(ErrorCode.NONE, lambda error: done(error, producer))
             self._queues.release(name)
         else:
@@ -453,9 +459,9 @@ class TransactionCoordinator(PartitionCoordinator):
             topic_partitions = frozenset().union(
                 *[topic_partitions for topic_partitions, _ in adds]
             )
-            known = self.get(name)
-            add = partial(transaction.add_partitions, known, producer, topic_partitions)
-            self._change(name, known, add, lambda error, _: answer(error))
+            current = self.get(name)
+            add = partial(transaction.add_partitions, current, producer, topic_partitions)
+            self._change(name, current, add, lambda error, _: answer(error))
 
         def refuse(error: ErrorCode) -> None:
             del self._adds[name, producer]
@@ -494,15 +500,15 @@ class TransactionCoordinator(PartitionCoordinator):
                 return
 
         def run() -> None:
-            known = self.get(name)
+            current = self.get(name)
 
             def change(fresh_id: int, now_ms: int) -> Transaction:
-                return transaction.end(known, producer, commits, version, fresh_id, now_ms)
+                return transaction.end(current, producer, commits, version, fresh_id, now_ms)
 
-            if known is None or version < BUMPS_EPOCH:
-                self._change(name, known, partial(change, NONE), done)
+            if current is None or version < BUMPS_EPOCH:
+                self._change(name, current, partial(change, NONE), done)
             else:
-                self._with_fresh_id(name, known, change, done)
+                self._with_fresh_id(name, current, change, done)
 
         self._queues.enter(name, run, lambda error: done(error, NO_PRODUCER))
 
@@ -513,12 +519,12 @@ class TransactionCoordinator(PartitionCoordinator):
         If the coordinator closes first, `done` gets NOT_COORDINATOR. The client then repeats its
         request at the next coordinator, where it waits for the markers too.
         """
-        known = self.get(name)
-        if known is None or known.status is not TransactionStatus.PREPARE_COMMIT:
+        current = self.get(name)
+        if current is None or current.status is not TransactionStatus.PREPARE_COMMIT:
             done(ErrorCode.NONE)
         else:
             self._awaiting_markers.setdefault(name, []).append(done)
-            age_us = 1000 * max(0, self._reactor.wall_ms() - known.updated_ms - 1)  # rounded down
+            age_us = 1000 * max(0, self._reactor.wall_ms() - current.updated_ms - 1)  # rounded down
             self._marker_timers.set(name, self._reactor.now_us() + max(0, MARKERS_US - age_us))
 
     # --- expiry
@@ -532,16 +538,16 @@ class TransactionCoordinator(PartitionCoordinator):
         before_ms = self._reactor.wall_ms() - self._settings().expiration_ms
         for some in slices(self.ids(), SLICE_IDS):
             for name in some:
-                if (known := self._committed.by_id.get(name)) is None:
+                if (current := self._committed.by_id.get(name)) is None:
                     continue
-                is_open = known.is_ending or known.status is TransactionStatus.ONGOING
-                if known.updated_ms < before_ms and not is_open:
-                    delete = partial(self._delete, name, known)
+                is_open = current.is_ending or current.status is TransactionStatus.ONGOING
+                if current.updated_ms < before_ms and not is_open:
+                    delete = partial(self._delete, name, current)
                     self._queues.enter(name, delete, lambda error: None)
             yield
 
-    def _delete(self, name: str, known: Transaction) -> None:
-        if self.get(name) is known:
+    def _delete(self, name: str, current: Transaction) -> None:
+        if self.get(name) is current:
             self._queues.occupy(name)
             change = StateChange(TransactionKey(name), None)
             self._submit([change], lambda error: self._queues.release(name))
