@@ -3,7 +3,7 @@ groups, and refuses StreamsGroupTopologyDescriptionUpdate (93)."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from metadata.cluster.image import MetadataImage
 from partitions.api.consumer_groups.descriptions import Descriptions
@@ -11,8 +11,9 @@ from partitions.api.framework.context import RequestContext
 from partitions.api.streams_groups.services import StreamsServices
 from partitions.coordinators.groups.assigned.members import AssignedMember
 from partitions.coordinators.groups.kinds import StreamsGroupKind
-from partitions.coordinators.groups.streams.requests import Instance
-from partitions.coordinators.groups.streams.tasks import TaskRole, Tasks, by_subtopology
+from partitions.coordinators.groups.streams.group import StreamsGroup
+from partitions.coordinators.groups.streams.requests import NO_OFFSETS, Instance
+from partitions.coordinators.groups.streams.tasks import TaskId, TaskRole, Tasks, by_subtopology
 from partitions.coordinators.groups.streams.topology import InternalTopic, Topology
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource
@@ -52,7 +53,7 @@ def update(
 
 def _described(image: MetadataImage, group: StreamsGroupKind) -> described.DescribedGroup:
     machine = group.machine
-    members = [_member(member, machine.target(member)) for member in machine.members.values()]
+    members = [_member(machine, member) for member in machine.members.values()]
     return described.DescribedGroup(
         topology=_topology(image, machine.topology), members=members, assignor_name=ASSIGNOR
     )
@@ -97,9 +98,10 @@ def _pairs(values: Iterable[tuple[str, str]]) -> list[described.KeyValue]:
     return [described.KeyValue(key=key, value=value) for key, value in values]
 
 
-def _member(member: AssignedMember[Instance], target: Tasks) -> described.Member:
+def _member(group: StreamsGroup, member: AssignedMember[Instance]) -> described.Member:
     instance, position = member.subscription, member.position
     endpoint = instance.endpoint
+    offsets = group.offsets.get(member.member_id, NO_OFFSETS)
     return described.Member(
         member_id=member.member_id,
         member_epoch=position.epoch,
@@ -112,8 +114,17 @@ def _member(member: AssignedMember[Instance], target: Tasks) -> described.Member
         user_endpoint=endpoint and described.Endpoint(host=endpoint[0], port=endpoint[1]),
         client_tags=_pairs(instance.tags),
         assignment=_assignment(position.assigned),
-        target_assignment=_assignment(target),
+        target_assignment=_assignment(group.target(member)),
+        task_offsets=_offsets(offsets.positions or {}),
+        task_end_offsets=_offsets(offsets.ends or {}),
     )
+
+
+def _offsets(offsets: Mapping[TaskId, int]) -> list[described.TaskOffset]:
+    return [
+        described.TaskOffset(subtopology_id=name, partition=number, offset=offset)
+        for (name, number), offset in sorted(offsets.items())
+    ]
 
 
 def _assignment(tasks: Tasks) -> described.Assignment:

@@ -26,9 +26,11 @@ from partitions.coordinators.groups.streams.requests import (
     StatusCode,
     StreamsAnswer,
     StreamsHeartbeat,
+    TaskOffsets,
 )
 from partitions.coordinators.groups.streams.tasks import (
     SubtopologyRole,
+    TaskId,
     TaskRole,
     Tasks,
     by_subtopology,
@@ -160,7 +162,14 @@ def _heartbeat(
         endpoints_epoch=request.endpoint_information_epoch,
         tags=None if request.client_tags is None else _pairs(request.client_tags),
         shuts_down=request.shutdown_application,
+        offsets=TaskOffsets(_offsets(request.task_offsets), _offsets(request.task_end_offsets)),
     )
+
+
+def _offsets(reported: Iterable[beats.TaskOffset] | None) -> dict[TaskId, int] | None:
+    if reported is None:
+        return None
+    return {(each.subtopology_id, each.partition): each.offset for each in reported}
 
 
 def _tasks(request: beats.StreamsGroupHeartbeatRequest) -> Tasks | None:

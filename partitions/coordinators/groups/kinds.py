@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any, ClassVar, Generic, Protocol, Self, TypeVar
 
@@ -56,7 +57,11 @@ from partitions.coordinators.groups.share.group import ShareGroup
 from partitions.coordinators.groups.share.records import SHARE_KINDS
 from partitions.coordinators.groups.streams.group import StreamsGroup
 from partitions.coordinators.groups.streams.records import STREAMS_KINDS
-from partitions.coordinators.groups.streams.requests import StreamsAnswer, StreamsHeartbeat
+from partitions.coordinators.groups.streams.requests import (
+    NO_OFFSETS,
+    StreamsAnswer,
+    StreamsHeartbeat,
+)
 from partitions.coordinators.runtime.state import Done, StateChange
 from partitions.errors import ErrorCode, KafkaError
 from raftlog.only_reads import only_reads
@@ -622,6 +627,16 @@ class StreamsGroupKind(Assigned[StreamsHeartbeat, StreamsAnswer]):
 
     def new_machine(self, group_id: str, settings: CoordinatorSettings) -> StreamsGroup:
         return StreamsGroup(group_id, settings.streams_groups)
+
+    def group_heartbeat(
+        self,
+        request: StreamsHeartbeat,
+        topics: Topics,
+        answered: Callable[[StreamsAnswer | ErrorCode], None],
+    ) -> StreamsAnswer | None:
+        if not self._host.may_hold(request.offsets.size):
+            request = replace(request, offsets=NO_OFFSETS)  # the group works without them
+        return super().group_heartbeat(request, topics, answered)
 
 
 ASSIGNED_KINDS = (ConsumerGroupKind, ShareGroupKind, StreamsGroupKind)

@@ -172,6 +172,11 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         stable = all((each.epoch, each.state) == reached for each in positions)
         return "Stable" if stable else "Reconciling"
 
+    def stand_ins(self, assigned: Assignment, target: Assignment) -> Mapping[Any, Any]:
+        """Map parts of a member's `target` to what it holds in their place until it gets them.
+        A stand-in may claim only what `assigned` claims already."""
+        return {}
+
     def encode_record(self, kind: KeyKind) -> bytes:
         """Encode the value of a record about the whole group. `kind` selects the record with the
         group epoch, or an additional one such as a streams group's topology."""
@@ -399,6 +404,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             self.target(member),
             owned,
             lambda partitions: self._taken(member, partitions),
+            self.stand_ins,
         )
         if position is not member.position:
             self._set_position(now_us, member, position)

@@ -13,7 +13,8 @@ to B:
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from typing import Any
 
 from partitions.coordinators.groups.assigned.members import (
     Assignment,
@@ -28,32 +29,30 @@ def reconcile(
     target: Assignment,
     owned: Assignment | None,
     taken: Callable[[Assignment], Assignment],
+    stand_ins: Callable[[Assignment, Assignment], Mapping[Any, Any]],
 ) -> AssignmentPosition:
     """Compute a member's next state (its member epoch, the partitions that it owns, and those that
     it must revoke) from its state `now`. The goal is `target`, its target assignment in the group
     epoch `epoch`.
 
     `owned` has the partitions that the member reports to read, or None if its heartbeat omits them.
-    `taken` returns those of the given partitions that other members still hold. If nothing changes,
-    `now` itself is returned.
+    `taken` returns those of the given partitions that other members still hold. For `stand_ins`,
+    see `AssignedGroup.stand_ins`. If nothing changes, `now` itself is returned.
     """
     if now.state is MemberState.STABLE and now.epoch == epoch:
         return now
-    own_epoch = now.epoch
-    if now.state is MemberState.UNREVOKED_PARTITIONS:
-        if _still_reads(owned, now.revoked):
-            return now
-        own_epoch += 1
-    kept = now.assigned & target
+    if now.state is MemberState.UNREVOKED_PARTITIONS and _still_reads(owned, now.revoked):
+        return now
+    interim = stand_ins(now.assigned, target)
+    kept = (now.assigned & target).union(interim.values())
     revoked = now.assigned - kept
     if revoked and _still_reads(owned, revoked):
         return AssignmentPosition(
-            own_epoch, now.epoch, MemberState.UNREVOKED_PARTITIONS, kept, revoked
+            now.epoch, now.epoch, MemberState.UNREVOKED_PARTITIONS, kept, revoked
         )
-    missing = target - kept
-    assigned = kept | (missing - taken(missing))
-    waits = len(assigned) < len(target)
-    state = MemberState.UNRELEASED_PARTITIONS if waits else MemberState.STABLE
+    unreleased = taken(target - kept)
+    assigned = (target - unreleased).union([interim[each] for each in unreleased & interim.keys()])
+    state = MemberState.UNRELEASED_PARTITIONS if unreleased else MemberState.STABLE
     if (epoch, state, assigned) == (now.epoch, now.state, now.assigned):
         return now
     return AssignmentPosition(epoch, now.epoch, state, assigned)

@@ -1,22 +1,26 @@
-"""Kafka's streams assignor `sticky`, which keeps tasks where their state is, and spreads them
-evenly.
+"""The streams assignor `sticky`, which spreads tasks evenly, and keeps them where their state is.
 
-Active tasks are assigned first, then standby tasks. Each goes to a member that had it before, as
-long as that member is below its fair share. The remaining tasks go to the processes with the fewest
-tasks per member.
+Tasks are divided among the processes (application instances), in proportion to their members
+(threads), and then among the members of each process. At both levels the stateful active tasks
+come first, so that they are balanced by themselves: they need the disks, and are slow to move. The
+stateless ones then even out the number of all active tasks. Standbys are balanced by themselves.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from heapq import heapify, heappop, heappush, heapreplace
+from collections import Counter, defaultdict
+from collections.abc import Collection, Mapping, Sequence
+from heapq import heapify, heappop, heappush
 from typing import NamedTuple, TypeAlias
 
-from partitions.coordinators.groups.streams.tasks import SubtopologyRole, Task, TaskRole, Tasks
+from partitions.coordinators.groups.streams.tasks import SubtopologyRole, TaskId, TaskRole, Tasks
 
-TaskId: TypeAlias = tuple[str, int]
-"""A task is identified by the name of its subtopology and its partition number."""
+ON_DISK = len(TaskRole)
+"""The rank of a process that has a task's state only in its state directory."""
+
+_Candidates: TypeAlias = dict[TaskId, dict[str, int]]
+"""For each task, the processes or members that have its state, each with a rank: its previous
+`TaskRole`, or ON_DISK. The best candidate comes first."""
 
 
 class StreamsWorker(NamedTuple):
@@ -26,6 +30,8 @@ class StreamsWorker(NamedTuple):
     process_id: str
     tasks: Tasks = frozenset()
     """The previous target assignment, which the assignor tries to keep."""
+    offsets: Mapping[TaskId, int] = {}
+    """The changelog offsets of the state that the member has reported."""
 
 
 def assign_sticky(
@@ -37,134 +43,183 @@ def assign_sticky(
     """Assign active and standby tasks, and return them by member id.
 
     `sizes` has each subtopology's number of tasks. Each task of a `stateful` subtopology gets up to
-    `standbys` standby copies.
+    `standbys` standby copies, in different processes.
     """
-    sharing = _Sharing(workers)
-    sharing.assign_active(sizes)
-    if standbys:
-        copied = {name: size for name, size in sizes.items() if name in stateful}
-        sharing.assign_standby(copied, standbys)
-    return {member_id: frozenset(tasks) for member_id, tasks in sharing.tasks.items()}
+    members: dict[str, list[str]] = defaultdict(list)
+    for worker in workers:
+        members[worker.process_id].append(worker.member_id)
+    process_candidates, member_candidates = _candidates(workers)
+
+    tasks = [(name, number) for name, size in sizes.items() for number in range(size)]
+    copies = [task for task in tasks if task[0] in stateful] * min(standbys, len(members) - 1)
+    processes = _Distribution({name: len(ids) for name, ids in members.items()}, process_candidates)
+    processes.assign(tasks, copies, stateful)
+
+    result = {}
+    for process_id, roles in processes.roles.items():
+        threads = _Distribution(
+            dict.fromkeys(members[process_id], 1), member_candidates[process_id]
+        )
+        threads.assign(
+            [task for task, role in roles.items() if role is TaskRole.ACTIVE],
+            [task for task, role in roles.items() if role is TaskRole.STANDBY],
+            stateful,
+        )
+        for member_id, own in threads.roles.items():
+            result[member_id] = frozenset(
+                [(SubtopologyRole(role, name), number) for (name, number), role in own.items()]
+            )
+    return result
+
+
+def _candidates(workers: Sequence[StreamsWorker]) -> tuple[_Candidates, dict[str, _Candidates]]:
+    """Return the candidates among the processes, and among the members of each process."""
+    processes: _Candidates = defaultdict(dict)
+    members: dict[str, _Candidates] = defaultdict(dict)
+    for rank in TaskRole:
+        for worker in workers:
+            for (role, name), number in worker.tasks:
+                if role is rank:
+                    processes[name, number].setdefault(worker.process_id, rank)
+                    members[worker.process_id][name, number] = {worker.member_id: rank}
+    reports = [
+        (offset, task, worker.process_id)
+        for worker in workers
+        for task, offset in worker.offsets.items()
+    ]
+    for _, task, process_id in sorted(reports, reverse=True):
+        processes[task].setdefault(process_id, ON_DISK)
+    return processes, members
 
 
 class _Fair:
-    """A member's fair share: the `most` tasks that it should get, for an even distribution."""
+    """The owners' fair shares of `total` tasks, and how many each has so far.
 
-    __slots__ = ("_members", "_tasks", "most")
+    A share is a fraction. Owners round it up for as long as that leaves every other one its share
+    rounded down.
+    """
 
-    def __init__(self, tasks: int, members: int) -> None:
-        self._tasks = tasks
-        self._members = members
-        self.most = -(-tasks // members) if members else 0
+    def __init__(self, total: int, weights: Mapping[str, int]) -> None:
+        all_weights = sum(weights.values())
+        self._shares = {owner: total * weight / all_weights for owner, weight in weights.items()}
+        self._spare = total - sum(map(int, self._shares.values()))
+        self.counts = dict.fromkeys(weights, 0)
 
-    def got(self, number: int) -> None:
-        """Note that a member now has `number` tasks; if that fills it, share out the rest anew."""
-        if number == self.most and self._members > 1:
-            self._tasks -= number
-            self._members -= 1
-            self.most = -(-self._tasks // self._members)
+    def excess(self, owner: str) -> float:
+        return self.counts[owner] - self._shares[owner]
+
+    def may_take(self, owner: str) -> bool:
+        excess = self.excess(owner)
+        return excess <= -1 or (excess < 0 and self._spare > 0)
+
+    def add(self, owner: str) -> None:
+        self.counts[owner] += 1
+        if self.excess(owner) > 0:
+            self._spare -= 1
 
 
-class _Sharing:
-    def __init__(self, workers: Sequence[StreamsWorker]) -> None:
-        self.tasks: dict[str, set[Task]] = {worker.member_id: set() for worker in workers}
-        self._process_of = {worker.member_id: worker.process_id for worker in workers}
-        self._members: dict[str, list[tuple[int, str]]] = defaultdict(list)
-        """For each process, a heap of its members' (task count, member id). A count may be too low
-        until `_least` refreshes it."""
-        self._task_ids: dict[str, set[TaskId]] = {worker.process_id: set() for worker in workers}
-        """Each process's tasks so far, in any role."""
-        self._before: dict[TaskRole, dict[TaskId, list[str]]] = {
-            role: defaultdict(list) for role in TaskRole
-        }
-        for worker in workers:
-            self._members[worker.process_id].append((0, worker.member_id))
-            for (role, name), number in worker.tasks:
-                self._before[role][name, number].append(worker.member_id)
+class _Distribution:
+    """Divides tasks among owners, which are processes or members, in proportion to `weights`."""
 
-    def _give(self, member_id: str, work: SubtopologyRole, task_id: TaskId, fair: _Fair) -> None:
-        tasks = self.tasks[member_id]
-        tasks.add((work, task_id[1]))
-        self._task_ids[self._process_of[member_id]].add(task_id)
-        fair.got(len(tasks))
+    def __init__(self, weights: Mapping[str, int], candidates: _Candidates) -> None:
+        self._weights = weights
+        self._candidates = candidates
+        self.roles: dict[str, dict[TaskId, TaskRole]] = {owner: {} for owner in weights}
 
-    def assign_active(self, sizes: Mapping[str, int]) -> None:
-        """Choose for each task the member that runs it as the active task. The member that ran it
-        before is preferred to one that had it as a standby, because it has all of the task's state.
-        `sizes` has each subtopology's number of tasks."""
-        fair = _Fair(sum(sizes.values()), len(self.tasks))
-        left = {name: list(range(size)) for name, size in sorted(sizes.items())}
-        for role in TaskRole:
-            before = self._before[role]
-            for name, numbers in left.items():
-                work = SubtopologyRole(TaskRole.ACTIVE, name)
-                left[name] = [n for n in numbers if not self._keep(work, (name, n), before, fair)]
-        for name, numbers in left.items():
-            self._spread(SubtopologyRole(TaskRole.ACTIVE, name), numbers, 1, fair)
-
-    def _keep(
-        self,
-        work: SubtopologyRole,
-        task_id: TaskId,
-        before: Mapping[TaskId, Iterable[str]],
-        fair: _Fair,
-    ) -> bool:
-        """Give the task to the least loaded member that had it before and is below its fair share.
-        Return whether there was one."""
-        if task_id not in before:
-            return False
-        found = [
-            (len(self.tasks[member_id]), member_id)
-            for member_id in before[task_id]
-            if len(self.tasks[member_id]) < fair.most
-            and task_id not in self._task_ids[self._process_of[member_id]]
-        ]
-        if found:
-            self._give(min(found)[1], work, task_id, fair)
-        return bool(found)
-
-    def assign_standby(self, sizes: Mapping[str, int], copies: int) -> None:
-        """Assign up to `copies` standbys for each task. A process holds a task at most once, so
-        there may be fewer."""
-        total = sum(map(len, self.tasks.values())) + copies * sum(sizes.values())
-        fair = _Fair(total, len(self.tasks))
-        for name, size in sorted(sizes.items()):
-            work, left = SubtopologyRole(TaskRole.STANDBY, name), defaultdict[int, list[int]](list)
-            for number in range(size):
-                needed, task_id = copies, (name, number)
-                for before in self._before.values():
-                    while needed and self._keep(work, task_id, before, fair):
-                        needed -= 1
-                left[needed].append(number)
-            for needed, numbers in sorted(left.items()):
-                self._spread(work, numbers, needed, fair)
-
-    def _least(self, process_id: str) -> str:
-        """Return the id of the process's member with the fewest tasks."""
-        heap = self._members[process_id]
-        while heap[0][0] < len(self.tasks[heap[0][1]]):
-            member_id = heap[0][1]
-            heapreplace(heap, (len(self.tasks[member_id]), member_id))
-        return heap[0][1]
-
-    def _spread(
-        self, work: SubtopologyRole, numbers: Iterable[int], copies: int, fair: _Fair
+    def assign(
+        self, active: list[TaskId], standby: list[TaskId], stateful: Collection[str]
     ) -> None:
-        """Assign each of the tasks with the partition numbers `numbers` to `copies` processes
-        (application instances), in the subtopology and role that `work` names. The least loaded
-        processes that do not have the task yet are chosen."""
-        if not copies:
-            return
-        task_ids, members = self._task_ids, self._members
-        heap = [(len(task_ids[each]) / len(members[each]), each) for each in members]
+        """Fill in `roles`. `standby` lists a task once for each of its copies."""
+        self._place([task for task in active if task[0] in stateful], TaskRole.ACTIVE)
+        self._place([task for task in active if task[0] not in stateful], TaskRole.ACTIVE)
+        self._even_out_standbys(self._place(standby, TaskRole.STANDBY))
+
+    def _place(self, tasks: list[TaskId], role: TaskRole) -> _Fair:
+        earlier = [owner for owner, own in self.roles.items() for r in own.values() if r is role]
+        fair = _Fair(len(earlier) + len(tasks), self._weights)
+        for owner in earlier:
+            fair.add(owner)
+        self._spread(self._keep(tasks, role, fair), role, fair)
+        return fair
+
+    def _keep(self, tasks: list[TaskId], role: TaskRole, fair: _Fair) -> list[TaskId]:
+        """Give tasks to owners that have their state, up to the fair shares. Return the rest."""
+        missing = Counter(tasks)
+        # By partition before subtopology: an owner with too many keeps some of each subtopology.
+        choices = sorted(
+            (rank, position, task[1], task, owner)
+            for task in missing
+            for position, (owner, rank) in enumerate(self._candidates.get(task, {}).items())
+            if task not in self.roles[owner]
+        )
+        kept: dict[tuple[str, int], list[TaskId]] = defaultdict(list)
+        for rank, _, _, task, owner in choices:
+            if missing[task] and fair.may_take(owner):
+                self.roles[owner][task] = role
+                fair.add(owner)
+                missing[task] -= 1
+                kept[owner, rank].append(task)
+        # A full owner can keep a further task by passing on one whose state another owner has too.
+        # Both have the same rank, so a running task never moves for one that was not running here.
+        for rank, _, _, task, owner in choices:
+            if missing[task] and task not in self.roles[owner]:
+                if self._pass_on(owner, kept[owner, rank], fair):
+                    self.roles[owner][task] = role
+                    missing[task] -= 1
+        return sorted(missing.elements())
+
+    def _pass_on(self, owner: str, tasks: list[TaskId], fair: _Fair) -> bool:
+        """Move one of `tasks` to another candidate, if any may take it. Tried tasks are removed
+        from the list, because owners only get fuller."""
+        while tasks:
+            task = tasks.pop()
+            for other in self._candidates[task]:
+                if fair.may_take(other) and task not in self.roles[other]:
+                    self.roles[other][task] = self.roles[owner].pop(task)
+                    fair.add(other)
+                    return True
+        return False
+
+    def _spread(self, tasks: list[TaskId], role: TaskRole, fair: _Fair) -> None:
+        """Give each task to the least loaded owner that does not have it yet."""
+
+        def load(owner: str) -> tuple[float, float, str]:
+            # Owners that lack a whole task or more take turns, which spreads each subtopology.
+            return max(fair.excess(owner), -1), len(self.roles[owner]) / self._weights[owner], owner
+
+        heap = [load(owner) for owner in self.roles]
         heapify(heap)
-        for number in numbers:
-            needed, seen, task_id = copies, [], (work.subtopology, number)
-            while needed and heap:
-                process_id = heappop(heap)[1]
-                if task_id not in task_ids[process_id]:
-                    self._give(self._least(process_id), work, task_id, fair)
-                    needed -= 1
-                seen.append(process_id)
-            for each in seen:
-                heappush(heap, (len(task_ids[each]) / len(members[each]), each))
+        for task in tasks:
+            tried = []
+            while heap:
+                owner = heappop(heap)[-1]
+                tried.append(owner)
+                if task not in self.roles[owner]:
+                    self.roles[owner][task] = role
+                    fair.add(owner)
+                    break
+            for owner in tried:
+                heappush(heap, load(owner))
+
+    def _even_out_standbys(self, fair: _Fair) -> None:
+        """Move standbys to or from each owner that has missed its fair share.
+
+        That happens if the last standbys to place were of tasks that the least loaded owner had.
+        """
+        for owner in self.roles:
+            for other in self.roles:
+                if abs(fair.excess(owner)) < 1:
+                    break
+                taker, giver = sorted((owner, other), key=fair.excess)
+                self._move_standbys(giver, taker, fair)
+
+    def _move_standbys(self, giver: str, taker: str, fair: _Fair) -> None:
+        if not fair.excess(taker) < 0 < fair.excess(giver):
+            return
+        for task, role in reversed(list(self.roles[giver].items())):
+            if role is TaskRole.STANDBY and task not in self.roles[taker]:
+                self.roles[taker][task] = self.roles[giver].pop(task)
+                fair.counts[giver] -= 1
+                fair.counts[taker] += 1
+                if not fair.excess(taker) < 0 < fair.excess(giver):
+                    break

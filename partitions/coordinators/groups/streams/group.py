@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Set
+from dataclasses import replace
 from itertools import groupby
 
 from partitions.coordinators.groups.assigned.assignors import Assignments
@@ -29,6 +30,7 @@ from partitions.coordinators.groups.streams.assignor import StreamsWorker, assig
 from partitions.coordinators.groups.streams.internal_topics import InternalTopicsPlan, check, plan
 from partitions.coordinators.groups.streams.records import Assessed
 from partitions.coordinators.groups.streams.requests import (
+    NO_OFFSETS,
     Endpoint,
     Instance,
     Located,
@@ -36,8 +38,15 @@ from partitions.coordinators.groups.streams.requests import (
     StreamsAnswer,
     StreamsHeartbeat,
     StreamsStatus,
+    TaskOffsets,
 )
-from partitions.coordinators.groups.streams.tasks import SubtopologyRole, Task, TaskRole, claims
+from partitions.coordinators.groups.streams.tasks import (
+    SubtopologyRole,
+    Task,
+    TaskRole,
+    claims,
+    in_role,
+)
 from partitions.coordinators.groups.streams.topology import Topology
 from partitions.errors import ErrorCode, KafkaError
 from raftlog.only_reads import only_reads
@@ -65,6 +74,8 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         self._assessed = Assessed()
         self._said: dict[str, Assignment] = {}
         """The tasks that each member last reported to own, limited to those that it may hold."""
+        self.offsets: dict[str, TaskOffsets] = {}
+        """The last report of each member that this coordinator has heard. It is not stored."""
         self._delay_end_us: int | None = None
         """Tasks are not assigned before this time, so that more members can join. None means that
         no initial delay is running."""
@@ -75,6 +86,8 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
     # --- heartbeats
 
     def heartbeat(self, now_us: int, request: StreamsHeartbeat, topics: Topics) -> StreamsAnswer:
+        reported = request.owned
+        request = self._with_promotions(request)
         member = self._sender(request)
         self._check_said(member, request)
         subscription = request.instance_after(self.blank if member is None else member.subscription)
@@ -90,12 +103,33 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
             member = None
         self._delay(now_us)
         before = NOTHING if member is None else member.position.assigned
+        is_first = request.member_id not in self.offsets
+        self._note_offsets(request.member_id, request.offsets)
         member = self.admit(now_us, request.member_id, member, subscription, request.owned, topics)
-        if request.owned is not None:
-            self._said[member.member_id] = request.owned & member.position.held
+        if is_first and request.endpoints_epoch == self._endpoints.epoch > 0:
+            self._endpoints.changed()  # the previous coordinator gave that epoch to another table
+        if reported is not None:
+            self._said[member.member_id] = reported & member.position.held
         if request.shuts_down:
             self._stopped_by = self._stopped_by or member.member_id
         return self._answer(now_us, member, request, before)
+
+    def _with_promotions(self, request: StreamsHeartbeat) -> StreamsHeartbeat:
+        """Count a reported standby as active if it was promoted since. The member may have missed
+        that response, and holds the task's state directory either way."""
+        member = self.members.get(request.member_id)
+        if member is None or not request.owned:
+            return request
+        held = member.position.held
+        promoted = {task for task in request.owned - held if in_role(task, TaskRole.ACTIVE) in held}
+        active = {in_role(task, TaskRole.ACTIVE) for task in promoted}
+        return replace(request, owned=(request.owned - promoted) | active)
+
+    def _note_offsets(self, member_id: str, reported: TaskOffsets) -> None:
+        known = self.offsets.setdefault(member_id, NO_OFFSETS)
+        if reported != NO_OFFSETS:
+            self.offsets[member_id] = reported.applied_to(known)
+            self.held_bytes += self.offsets[member_id].size - known.size
 
     def _check_said(
         self, member: AssignedMember[Instance] | None, request: StreamsHeartbeat
@@ -231,6 +265,8 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         if self._planned != (self.topology, topics_hash):
             self._plan = plan(self.topology, self._topics.sizes_by_name)
             self._planned = self.topology, topics_hash
+            if any(member.subscription.endpoint for member in self.members.values()):
+                self._endpoints.changed()
         assessed = Assessed(-1 if self._plan.problem else self.topology.epoch, configs)
         if changed or (topics_hash, assessed) != (self._epoch.topics_hash, self._assessed):
             cause = (
@@ -245,7 +281,12 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         if self._delay_end_us is not None:
             return None
         workers = [
-            StreamsWorker(member_id, member.subscription.process_id, self.target(member))
+            StreamsWorker(
+                member_id,
+                member.subscription.process_id,
+                self.target(member),
+                self.offsets.get(member_id, NO_OFFSETS).positions or {},
+            )
             for member_id, member in self.members.items()
         ]
         stateful = {part.name for part in self.topology.subtopologies if part.changelogs}
@@ -257,6 +298,15 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
     def claims(self, member: AssignedMember[Instance], partitions: Assignment) -> Set[object]:
         return claims(member.subscription.process_id, partitions)
 
+    def stand_ins(self, assigned: Assignment, target: Assignment) -> dict[Task, Task]:
+        """Let a member hold a standby while one of its tasks changes its role. If the task were
+        missing from even one response, the client would close it, and lose its in-memory stores."""
+        return {
+            task: in_role(task, TaskRole.STANDBY)
+            for task in target - assigned
+            if any(in_role(task, role) in assigned for role in TaskRole)
+        }
+
     def on_position(self, member: AssignedMember[Instance], new: AssignmentPosition) -> None:
         if member.subscription.endpoint and new.assigned != member.position.assigned:
             self._endpoints.changed()
@@ -267,6 +317,7 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
 
     def on_removed(self, member: AssignedMember[Instance]) -> None:
         self._said.pop(member.member_id, None)
+        self.held_bytes -= self.offsets.pop(member.member_id, NO_OFFSETS).size
         if member.subscription.endpoint:
             self._endpoints.changed()
         if not self.members:
@@ -325,7 +376,7 @@ class Endpoints:
         self._located: tuple[Located, ...] | None = None
 
     def changed(self) -> None:
-        """Invalidate the table: an instance with an endpoint came, left or got other tasks."""
+        """Invalidate the table: the instances, their tasks or the source topics have changed."""
         self.epoch += 1
         self._located = None
 

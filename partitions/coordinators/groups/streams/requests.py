@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import NamedTuple
 
 from partitions.coordinators.groups.assigned.members import Subscription
-from partitions.coordinators.groups.assigned.requests import HeartbeatAnswer, MemberHeartbeat
+from partitions.coordinators.groups.assigned.requests import JOINS, HeartbeatAnswer, MemberHeartbeat
+from partitions.coordinators.groups.streams.tasks import TaskId
 from partitions.coordinators.groups.streams.topology import InternalTopic, Topology
 from raftlog.only_reads import only_reads
 
@@ -52,6 +54,29 @@ class Instance(Subscription):
         return len(self.client_id) + len(self.process_id) + len(host) + tags
 
 
+class TaskOffsets(NamedTuple):
+    """A member's report on its local state, as sums over each task's changelogs."""
+
+    positions: Mapping[TaskId, int] | None = None
+    ends: Mapping[TaskId, int] | None = None
+
+    @property
+    @only_reads
+    def size(self) -> int:
+        """Estimate how many bytes of memory the report takes."""
+        return sum([200 + len(name) for offsets in self for name, _ in offsets or ()])
+
+    def applied_to(self, known: TaskOffsets) -> TaskOffsets:
+        """Return the report with its omitted parts taken from `known`."""
+        return TaskOffsets(
+            known.positions if self.positions is None else self.positions,
+            known.ends if self.ends is None else self.ends,
+        )
+
+
+NO_OFFSETS = TaskOffsets()
+
+
 @dataclass(frozen=True, slots=True)
 class StreamsHeartbeat(MemberHeartbeat):
     """A StreamsGroupHeartbeat request; None means unchanged. `owned` has tasks, not partitions."""
@@ -65,6 +90,7 @@ class StreamsHeartbeat(MemberHeartbeat):
     tags: tuple[tuple[str, str], ...] | None = None
     shuts_down: bool = False
     """The member requests that all instances of the application shut down."""
+    offsets: TaskOffsets = NO_OFFSETS
 
     @property
     @only_reads
@@ -87,7 +113,7 @@ class StreamsHeartbeat(MemberHeartbeat):
             rebalance_timeout_ms=known.rebalance_timeout_ms if timeout_ms == -1 else timeout_ms,
             process_id=self.process_id or known.process_id,
             topology_epoch=known.topology_epoch if self.topology is None else self.topology.epoch,
-            endpoint=self.endpoint or known.endpoint,
+            endpoint=self.endpoint if self.epoch == JOINS else self.endpoint or known.endpoint,
             tags=known.tags if self.tags is None else self.tags,
         )
 

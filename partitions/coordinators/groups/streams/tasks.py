@@ -32,6 +32,12 @@ class SubtopologyRole(NamedTuple):
 Task: TypeAlias = tuple[SubtopologyRole, int]
 """A task in a member's assignment; the number is its partition."""
 Tasks: TypeAlias = frozenset[Task]
+TaskId: TypeAlias = tuple[str, int]
+"""A task in any role: the name of its subtopology, and its partition number."""
+
+
+def in_role(task: Task, role: TaskRole) -> Task:
+    return SubtopologyRole(role, task[0].subtopology), task[1]
 
 
 def by_subtopology(tasks: Tasks, role: TaskRole) -> dict[str, list[int]]:

@@ -276,3 +276,17 @@ def test_a_member_tries_again_while_the_last_classic_member_leaves() -> None:
     assert Client(services).ask(13, 2, leave).error_code == 0
     assert heartbeat(services, "g", "one", 0).error_code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
     assert heartbeat(services, "g", "one", 0).error_code == 0
+
+
+def test_operators_see_the_offsets_that_a_member_has_reported_last() -> None:
+    def at(offset: int) -> list[Any]:
+        return [M.TaskOffset(subtopology_id="0", partition=1, offset=offset)]
+
+    services = running()
+    joined = heartbeat(services, "app", "a", 0, task_offsets=at(3), task_end_offsets=at(9))
+    heartbeat(services, "app", "a", joined.member_epoch, task_offsets=at(5))
+    services.groups.find("app")._memory.limit = 0
+    dropped = heartbeat(services, "app", "a", joined.member_epoch, task_offsets=at(7))
+    assert dropped.error_code == 0
+    (member,) = describe(services, "app").members
+    assert [each.offset for each in (*member.task_offsets, *member.task_end_offsets)] == [5, 9]

@@ -318,3 +318,12 @@ def test_another_assignor_begins_an_epoch() -> None:
     group.join("a")
     assert group.beat("a", 1, assignor="uniform").epoch == 1, "the default"
     assert group.beat("a", 1, assignor="range").epoch == 2
+
+
+def test_a_member_keeps_its_epoch_until_it_has_nothing_to_revoke() -> None:
+    group = Group(6)
+    group.join("a")
+    group.join("b")
+    kept = group.beat("a", 1).assigned
+    group.join("c")
+    assert told(group.beat("a", 1, owned=kept)) == ("a", 1, group.t(0, 1))

@@ -1,6 +1,9 @@
 from __future__ import annotations
 
 from collections import Counter
+from random import Random
+
+import pytest
 
 from partitions.coordinators.groups.streams.assignor import StreamsWorker, assign_sticky
 from partitions.coordinators.groups.streams.tasks import TaskRole, Tasks, claims
@@ -63,3 +66,56 @@ def test_there_are_no_more_copies_than_other_processes() -> None:
     found = assign_sticky(workers(3, 1), {"0": 4}, ("0",), 2)
     assert sum(numbers(found, TaskRole.STANDBY).values()) == 4
     assert assign_sticky([], {"0": 4}, ("0",), 2) == {}
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_state_stays_balanced_while_instances_come_and_go(seed: int) -> None:
+    random = Random(seed)
+    sizes = {name: random.randint(1, 12) for name in "012"}
+    stateful, threads, copies = random.sample("012", 2), random.randint(1, 3), random.randint(0, 2)
+    kinds = [(TaskRole.ACTIVE, stateful), (TaskRole.ACTIVE, sizes), (TaskRole.STANDBY, stateful)]
+    found: dict[str, Tasks] = {}
+    for _ in range(8):
+        running = [threads * up for up in random.sample([1, 1, 1, 1, 0, 0, 0], 4)]
+        found = assign_sticky(workers(*running, **found), sizes, stateful, copies)
+        assert assign_sticky(workers(*running, **found), sizes, stateful, copies) == found
+        for role, names in kinds:
+            members, processes = Counter[str](), Counter[str]()
+            for member, own in found.items():
+                members[member] = sum(w.role is role and w.subtopology in names for w, _ in own)
+                processes[member[0]] += members[member]
+            for counts in (members.values(), processes.values()):
+                assert max(counts) - min(counts) <= 1
+
+
+def test_a_new_instance_gets_half_of_each_subtopology() -> None:
+    sizes = dict.fromkeys("012", 6)
+    alone = assign_sticky(workers(1), sizes, "12", 0)
+    found = assign_sticky(workers(1, 1, **alone), sizes, "12", 0)
+    assert Counter(work.subtopology for work, _ in found["b0"]) == dict.fromkeys(sizes, 3)
+
+
+@pytest.mark.parametrize(
+    ("running", "a", "b"),
+    [
+        pytest.param((), {2: 9, 3: 9}, {0: 9, 1: 9}, id="separate state"),
+        pytest.param((), {0: 1, 1: 1, 2: 9, 3: 9}, dict.fromkeys(range(4), 5), id="newer state"),
+        pytest.param((), dict.fromkeys(range(4), 9), {0: 1, 1: 1}, id="a stopped last"),
+        pytest.param((0, 1, 2, 3), {}, {0: 1, 1: 1}, id="b returns"),
+        pytest.param((2, 3), {}, {2: 9, 3: 9}, id="running tasks stay"),
+    ],
+)
+def test_tasks_go_to_the_reported_state(running, a, b) -> None:
+    reporting = [
+        worker._replace(offsets={("0", number): offset for number, offset in offsets.items()})
+        for worker, offsets in zip(workers(1, 1, a0=active("0", *running)), (a, b), strict=True)
+    ]
+    found = assign_sticky(reporting, {"0": 4}, ("0",), 0)
+    assert found == {"a0": active("0", 2, 3), "b0": active("0", 0, 1)}
+
+
+def test_one_thread_reports_the_state_of_its_process() -> None:
+    first, *others = workers(2, 2)
+    first = first._replace(offsets={("0", 1): 9, ("0", 3): 9})
+    found = assign_sticky([first, *others], {"0": 4}, ("0",), 0)
+    assert found["a0"] | found["a1"] == active("0", 1, 3)

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from partitions.coordinators.groups.assigned.records import ConsumerKey
-from partitions.coordinators.groups.assigned.requests import LEAVES
+from partitions.coordinators.groups.assigned.requests import LEAVES, LEAVES_FOR_NOW
 from partitions.coordinators.groups.settings import StreamsGroupSettings
 from partitions.coordinators.groups.streams.group import StreamsGroup
 from partitions.coordinators.groups.streams.requests import (
@@ -14,6 +14,7 @@ from partitions.coordinators.groups.streams.requests import (
     StatusCode,
     StreamsAnswer,
     StreamsHeartbeat,
+    TaskOffsets,
 )
 from partitions.coordinators.groups.streams.tasks import TaskRole
 from partitions.coordinators.groups.streams.topology import Subtopology, Topology
@@ -201,3 +202,66 @@ def test_a_topic_that_is_named_twice_is_located_once() -> None:
     topology = Topology(0, (Subtopology("0", source_topics=("few", "lines", "few")),))
     answer = group.join("a", topology=topology, endpoint=("host", 1))
     assert answer.endpoints == (Located(("host", 1), {"lines": [0, 1], "few": [0]}, {}),)
+
+
+def test_members_that_start_together_get_the_tasks_that_they_report() -> None:
+    group = Group(initial_rebalance_delay_ms=1)
+    group.join("a", offsets=TaskOffsets({("1", 1): 7}))
+    group.join("b", offsets=TaskOffsets({("1", 0): 7}))
+    group.now_us = 1_000
+    assert group.beat("a", 1).assigned == active("0", 0) | active("1", 1)
+    for name in "ab":
+        group.group.leave(0, StreamsHeartbeat(name, LEAVES))
+    assert group.group.held_bytes == WORD_COUNT.size - Topology().size
+
+
+def test_a_task_is_in_every_response_while_it_changes_its_role() -> None:
+    group = Group(standby_replicas=1)
+    alone = group.join("a")
+    group.join("b")
+    demoted = active("0", 0) | active("1", 0) | tasks(TaskRole.STANDBY, "1", 1)
+    assert group.beat("a", alone.epoch, owned=alone.assigned).assigned == demoted
+    epoch = group.beat("a", alone.epoch, owned=demoted).epoch
+    group.group.leave(0, StreamsHeartbeat("b", LEAVES))
+    assert group.beat("a", epoch).assigned == alone.assigned
+    assert group.beat("a", epoch, owned=demoted).assigned == alone.assigned, "a response was lost"
+
+
+def test_a_standby_stays_until_the_active_task_is_released() -> None:
+    group = Group({"lines": 1, "words": 1, "counts": 1}, standby_replicas=1)
+    first, second = group.join("a"), group.join("b")
+    standby = tasks(TaskRole.STANDBY, "1", 0)
+    assert second.assigned == standby
+    group.group.assign = lambda: {"a": active("0", 0), "b": active("1", 0)}  # type: ignore[method-assign]
+    group.join("c")
+    waiting = group.beat("b", second.epoch, owned=standby)
+    assert waiting.assigned == standby
+    group.beat("a", first.epoch, owned=active("0", 0))
+    assert group.beat("b", waiting.epoch).assigned == active("1", 0)
+
+
+@pytest.mark.parametrize("known_epoch", range(6))
+def test_a_new_coordinator_sends_its_endpoints_whatever_epoch_a_member_has(known_epoch) -> None:
+    group = Group()
+    epoch = group.join("a", endpoint=("host", 1)).epoch
+    stored = {key: value for key, value in group.group.changes() if value is not None}
+    group.group = StreamsGroup("g", SETTINGS).restore(stored, 0)
+    answer = group.beat("a", epoch, endpoints_epoch=known_epoch)
+    assert answer.endpoints
+    assert group.beat("a", epoch, endpoints_epoch=answer.endpoints_epoch).endpoints is None
+
+
+def test_the_endpoints_follow_a_source_that_grows_without_new_tasks() -> None:
+    group = Group({"large": 2, "small": 1})
+    merging = Topology(0, (Subtopology("0", source_topics=("large", "small")),))
+    first = group.join("a", topology=merging, endpoint=("host", 1))
+    group.topics.set(small=2)
+    answer = group.beat("a", first.epoch, endpoints_epoch=first.endpoints_epoch)
+    assert answer.endpoints == (Located(("host", 1), {"large": [0, 1], "small": [0, 1]}, {}),)
+
+
+def test_a_static_member_does_not_inherit_an_endpoint() -> None:
+    group = Group()
+    group.join("a", instance_id="i", process_id="p", endpoint=("host", 1))
+    group.group.leave(0, StreamsHeartbeat("a", LEAVES_FOR_NOW, "i"))
+    assert group.join("b", instance_id="i", process_id="p").endpoints == ()
