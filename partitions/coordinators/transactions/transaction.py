@@ -245,6 +245,10 @@ def end(
             text = f"the transaction has ended: the state is {known.status.label}"
             raise KafkaError(ErrorCode.INVALID_TXN_STATE, text)
         return known
+    if known is not None and not commits and version >= BUMPS_EPOCH:
+        if known.epoch > LAST_EPOCH and _ended_with_new_epoch(known, producer):
+            # The coordinator has aborted it with the reserved epoch, so the client needs a new id.
+            return finish(known._replace(next_producer_id=fresh_id), now_ms)
     known = check_producer(known, producer)
     if known.status is TransactionStatus.ONGOING:
         status = TransactionStatus.PREPARE_COMMIT if commits else TransactionStatus.PREPARE_ABORT

@@ -151,7 +151,14 @@ def test_nobody_goes_on_with_the_epoch_that_excluded_the_last_one(version: int) 
     for epoch in (LAST_EPOCH, LAST_EPOCH + 1):
         producer = Producer(7, epoch)
         repeated = partial(end, done, producer, False, version, 99, 40)
-        assert refused(repeated) is ErrorCode.PRODUCER_FENCED
+        if (version, epoch) == (BUMPS_EPOCH, LAST_EPOCH):
+            renewed = repeated()
+            assert renewed[:2] == (99, 0), "its abort succeeds, as after any other timeout"
+            assert end(renewed, producer, False, version, -1, 50) is renewed
+        else:
+            assert refused(repeated) is ErrorCode.PRODUCER_FENCED
+        commit = partial(end, done, producer, True, version, 99, 40)
+        assert refused(commit) is ErrorCode.PRODUCER_FENCED
         begins = partial(add_partitions, done, producer, PLACES, 40)
         assert refused(begins) is ErrorCode.PRODUCER_FENCED
     for expected in (NOBODY, Producer(7, LAST_EPOCH)):
