@@ -225,7 +225,7 @@ def commit(
             return
         error = coordinator.commit(request.group_id, member, wanted.offsets, settled)
         if error is ErrorCode.ILLEGAL_GENERATION and context.api_version >= UNKNOWN_GROUP_VERSION:
-            if coordinator.get(request.group_id, Classic) is None:
+            if coordinator.find(request.group_id) is None:
                 error = ErrorCode.GROUP_ID_NOT_FOUND
         if error is not ErrorCode.NONE:
             settled(error)

@@ -106,7 +106,7 @@ class GroupCoordinator(PartitionCoordinator):
         self.knows_topics = False
         """Whether `know_topics` has compared the loaded offsets with current metadata, and begun to
         delete those of deleted topics."""
-        self._id_of = id_of
+        self.id_of = id_of
         self._assumed_ids: dict[str, bytes | None] = {}
         """The ids of the topics whose loaded offsets name none, as of `know_topics`."""
         self.reactor, self.settings, self.name_of = reactor, settings, name_of
@@ -403,7 +403,7 @@ class GroupCoordinator(PartitionCoordinator):
     def _is_deleted(self, topic: str, topic_id: bytes) -> bool:
         if topic_id or self.knows_topics:
             stored = topic_id or self._assumed_ids.get(topic)
-            return stored is None or stored != self._id_of(topic)
+            return stored is None or stored != self.id_of(topic)
         return False
 
     def _values_of(self, key: OffsetKey) -> list[CommittedOffset]:
@@ -464,7 +464,7 @@ class GroupCoordinator(PartitionCoordinator):
         """
         names = [name for name, topic_id in self._committed.topics() if not topic_id]
         names += [key.topic for key in self._open.written_keys()]
-        self._assumed_ids = {name: self._id_of(name) for name in set(names)}
+        self._assumed_ids = {name: self.id_of(name) for name in set(names)}
         self.knows_topics = True
         self.forget_deleted_topics()
 

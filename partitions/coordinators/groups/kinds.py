@@ -15,7 +15,13 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, ClassVar, Generic, Protocol, Self, TypeVar
 
-from partitions.coordinators.groups.assigned.group import MEMBER_BYTES, A, AssignedGroup, R
+from partitions.coordinators.groups.assigned.group import (
+    MEMBER_BYTES,
+    A,
+    AssignedGroup,
+    R,
+    TopicIdOf,
+)
 from partitions.coordinators.groups.assigned.records import ConsumerKey, KeyKind
 from partitions.coordinators.groups.assigned.requests import (
     JOINS,
@@ -85,6 +91,7 @@ class Host(Protocol):
     settings: Callable[[], CoordinatorSettings]
     name_of: classic_members.TopicName
     knows_topics: bool
+    id_of: TopicIdOf
     rebalance_log: RebalanceLog
 
     def get(self, group_id: str, kind: type[G]) -> G | None:
@@ -508,7 +515,9 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
             return ErrorCode.GROUP_ID_NOT_FOUND
         if transactional and sender == OffsetCommitter():
             return ErrorCode.NONE  # producers need not say for which member they commit
-        error = self.machine.check_commit(sender.member_id, sender.generation, partitions)
+        error = self.machine.check_commit(
+            sender.member_id, sender.generation, partitions, self._host.id_of
+        )
         is_stale = transactional and error is ErrorCode.STALE_MEMBER_EPOCH
         return ErrorCode.ILLEGAL_GENERATION if is_stale else error
 
@@ -540,8 +549,9 @@ class ConsumerGroupKind(Assigned[MemberHeartbeat, HeartbeatAnswer]):
         if former.state is not ClassicGroupState.STABLE or generation is None:
             text = f"{group_id} is a classic group that is rebalancing"
             raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, text)
-        now_us = self._now_us()
-        self.machine = classic_members.upgrade(group_id, settings, generation, topics, now_us)
+        self.machine = classic_members.upgrade(
+            group_id, settings, generation, former.protocols, topics, self._now_us()
+        )
 
     def write(self, done: Done = lambda error: None) -> None:
         """Append the group's changed records to `__consumer_offsets`. If only members of the

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Iterable, Mapping, Set
+from collections.abc import Callable, Iterable, Mapping, Set
 from math import inf
 from typing import Any, ClassVar, Generic, Self, TypeVar
 
@@ -53,6 +53,8 @@ WAITING_MS = 1_000
 """A member that waits for others to release partitions is told to send heartbeats at least this
 often."""
 
+TopicIdOf = Callable[[str], bytes | None]
+"""Returns the id for a topic's name, or None if there is no such topic."""
 R = TypeVar("R", bound=MemberHeartbeat)
 A = TypeVar("A", bound=HeartbeatAnswer)
 
@@ -155,7 +157,9 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         """
 
     @abstractmethod
-    def assigned_as(self, partitions: Iterable[tuple[str, int]]) -> Iterable[tuple[Any, int]]:
+    def assigned_as(
+        self, partitions: Iterable[tuple[str, int]], id_of: TopicIdOf
+    ) -> Iterable[tuple[Any, int]]:
         """Translate (topic name, partition) pairs into the form that assignments use: (topic id,
         partition) pairs, or tasks in a streams group."""
 
@@ -275,6 +279,9 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         `member` is None for a new member. If `member` has another id than `member_id`, it is the
         previous incarnation of a static member, and is replaced.
         """
+        same_id = self.members.get(member_id)
+        if same_id is not None and same_id is not member:  # it rejoins under another's instance id
+            self.remove(same_id, RebalanceCause.RESTARTED)
         cause = RebalanceCause.JOINED if member is None else RebalanceCause.SUBSCRIPTION
         if member is None:
             member = self._add(member_id)
@@ -444,7 +451,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
     # --- offsets
 
     def check_commit(
-        self, member_id: str, epoch: int, partitions: Iterable[tuple[str, int]]
+        self, member_id: str, epoch: int, partitions: Iterable[tuple[str, int]], id_of: TopicIdOf
     ) -> ErrorCode:
         """Return NONE if a member with this epoch may commit offsets for these partitions, or else
         the error.
@@ -460,9 +467,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         member = self.members.get(member_id)
         if error and member is not None and epoch < member.position.epoch:
             since = self._since[member_id]
-            if all(
-                epoch >= since.get(partition, inf) for partition in self.assigned_as(partitions)
-            ):
+            if all(epoch >= since.get(each, inf) for each in self.assigned_as(partitions, id_of)):
                 return ErrorCode.NONE
         return error
 

@@ -81,11 +81,6 @@ class SubscribedTopics:
         except KafkaError:  # it takes too long by now
             return False
 
-    def id_of(self, name: str) -> bytes:
-        """Return the id of a subscribed topic, or empty bytes if the topic is not subscribed or
-        does not exist."""
-        return self._ids.get(name, b"")
-
     @property
     def sizes_by_name(self) -> dict[str, int]:
         """Return the number of partitions of each existing subscribed topic, by name."""

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from typing import ClassVar
 
 from partitions.coordinators.groups.assigned.assignors import Assignments, Assignor, Subscriber
-from partitions.coordinators.groups.assigned.group import WAITING_MS, AssignedGroup
+from partitions.coordinators.groups.assigned.group import WAITING_MS, AssignedGroup, TopicIdOf
 from partitions.coordinators.groups.assigned.members import (
     NOTHING,
     MemberState,
@@ -100,5 +100,7 @@ class SubscriberGroup(AssignedGroup[Subscription, MemberHeartbeat, HeartbeatAnsw
         ]
         return self.assignors[self.assignor](members, self._topics.sizes)
 
-    def assigned_as(self, partitions: Iterable[tuple[str, int]]) -> list[TopicIdPartition]:
-        return [(self._topics.id_of(name), number) for name, number in partitions]
+    def assigned_as(
+        self, partitions: Iterable[tuple[str, int]], id_of: TopicIdOf
+    ) -> list[TopicIdPartition]:
+        return [(id_of(name) or b"", number) for name, number in partitions]

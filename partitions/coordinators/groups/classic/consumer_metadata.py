@@ -40,6 +40,12 @@ def decode_assignment(data: bytes) -> list[tuple[str, int]]:
     return flat(_decode(kind, data).assigned_partitions) if data else []
 
 
+def has_user_data(assignment: bytes) -> bool:
+    """Return whether the leader's assignor has added data of its own to a member's assignment."""
+    kind = wire.consumer_protocol_assignment.ConsumerProtocolAssignment
+    return bool(assignment and _decode(kind, assignment).user_data)
+
+
 def flat(
     topics: Iterable[
         wire.consumer_protocol_assignment.TopicPartition

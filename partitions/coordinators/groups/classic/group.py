@@ -93,6 +93,11 @@ class ClassicGroup:
         return topics_of(self.protocol_type, self._phases.members)
 
     @property
+    def protocols(self) -> dict[str, tuple[tuple[str, bytes], ...]]:
+        """Return all protocols that each member supports. A snapshot has only the chosen one."""
+        return {member.member_id: member.protocols for member in self._phases.members}
+
+    @property
     def idle(self) -> bool:
         """Return whether the group is Empty, has no uncommitted records, and awaits no client to
         which it has sent a member id with MEMBER_ID_REQUIRED.

@@ -8,7 +8,7 @@ to join again.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import TypeAlias
 
 from partitions.coordinators.groups.assigned.members import (
@@ -25,6 +25,7 @@ from partitions.coordinators.groups.classic.consumer_metadata import (
     decode_subscription,
     encode_assignment,
     flat,
+    has_user_data,
 )
 from partitions.coordinators.groups.classic.messages import (
     GroupSnapshot,
@@ -45,6 +46,8 @@ from partitions.errors import ErrorCode, KafkaError
 
 TopicName: TypeAlias = Callable[[bytes], str | None]
 """Returns the name for a topic id, or None if the topic was deleted."""
+STICKY_ASSIGNORS = ("sticky", "cooperative-sticky")
+"""These work without the user data that some clients, such as librdkafka, put into assignments."""
 
 
 def join(
@@ -53,6 +56,10 @@ def join(
     """Handle a classic JoinGroup, and return the response to send once the group's changes are
     committed. Raise KafkaError to refuse it."""
     member = _joining(group, request)
+    may_migrate = group.settings.may_upgrade or group.settings.may_downgrade
+    if not may_migrate and (member is None or member.subscription.classic is None):
+        text = "the group uses the consumer protocol: group.consumer.migration.policy is disabled"
+        raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, text)
     if not _is_supported(group, request):
         text = "the member has no assignor in common with the group's other classic members"
         raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, text)
@@ -204,26 +211,30 @@ def upgrade(
     group_id: str,
     settings: ConsumerGroupSettings,
     generation: GroupSnapshot,
+    protocols: Mapping[str, tuple[tuple[str, bytes], ...]],
     topics: Topics,
     now_us: int,
 ) -> ConsumerGroup:
     """Convert a classic group's last generation into a consumer group. Raise KafkaError if a
-    member's metadata cannot be decoded."""
+    member's metadata cannot be decoded, or if the broker cannot do its assignor's work."""
     members = {}
     for each in generation.members:
-        protocols = ((generation.protocol or "", each.subscription),)
         try:
             topic_names = decode_subscription(each.subscription).topics
             assigned = _by_id(decode_assignment(each.assignment), topics)
         except BadRecord as error:
             raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"group {group_id}: {error}") from error
+        if has_user_data(each.assignment) and generation.protocol not in STICKY_ASSIGNORS:
+            text = f"{group_id} cannot become a consumer group: its assignor {generation.protocol} "
+            text += "sends members data of its own. Change to a standard assignor first"
+            raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, text)
         subscription = Subscription(
             instance_id=each.group_instance_id,
             client_id=each.client_id,
             client_host=each.client_host,
             topics=tuple(sorted(set(topic_names))),
             rebalance_timeout_ms=each.rebalance_timeout_ms,
-            classic=ClassicProtocols(each.session_timeout_ms, protocols),
+            classic=ClassicProtocols(each.session_timeout_ms, protocols[each.member_id]),
         )
         members[each.member_id] = (subscription, assigned)
     return ConsumerGroup.upgraded(group_id, settings, generation.generation, members, now_us)

@@ -12,7 +12,7 @@ from dataclasses import replace
 from itertools import groupby
 
 from partitions.coordinators.groups.assigned.assignors import Assignments
-from partitions.coordinators.groups.assigned.group import WAITING_MS, AssignedGroup
+from partitions.coordinators.groups.assigned.group import WAITING_MS, AssignedGroup, TopicIdOf
 from partitions.coordinators.groups.assigned.members import (
     NOTHING,
     AssignedMember,
@@ -323,7 +323,9 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         if not self.members:
             self._stopped_by = ""
 
-    def assigned_as(self, partitions: Iterable[tuple[str, int]]) -> Iterable[Task]:
+    def assigned_as(
+        self, partitions: Iterable[tuple[str, int]], id_of: TopicIdOf
+    ) -> Iterable[Task]:
         part_of = {name: part.name for part in self.topology.subtopologies for name in part.sources}
         return [
             (SubtopologyRole(TaskRole.ACTIVE, part_of.get(name, "")), number)

@@ -486,3 +486,15 @@ def test_a_member_cannot_commit_in_a_version_without_member_epochs() -> None:
         ask(services, 8, version, request).topics[0].partitions[0].error_code for version in (8, 9)
     ]
     assert found == [ErrorCode.UNSUPPORTED_VERSION, 0]
+
+
+def test_a_classic_member_of_a_consumer_group_is_told_of_a_wrong_generation() -> None:
+    """After ILLEGAL_GENERATION a client rejoins, while GROUP_ID_NOT_FOUND ends it."""
+    services, _ = coordinating()
+    ask(services, 68, 1, join_request())
+    (joined,) = _joined(services, classic_join())
+    request = commit_request(
+        "new", (0, 5), member_id=joined.member_id, generation_id_or_member_epoch=1
+    )
+    (topic,) = ask(services, 8, 9, request).topics
+    assert topic.partitions[0].error_code == ErrorCode.ILLEGAL_GENERATION

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 from partitions import wire
 from partitions.coordinators.groups.classic.consumer_metadata import decode_assignment
 from partitions.coordinators.groups.classic.messages import (
+    GroupSnapshot,
     HeartbeatRequest,
     JoinAnswer,
     JoinRequest,
     LeaveRequest,
+    MemberSnapshot,
     SyncRequest,
 )
 from partitions.coordinators.groups.consumer import classic_members
@@ -58,6 +61,14 @@ class Mixed(Group):
     def alive(self, name: str, generation: int, instance: str | None = None) -> ErrorCode:
         request = HeartbeatRequest(name, generation, instance)
         return classic_members.heartbeat(self.group, self.now_us, request)
+
+
+def upgrade(group: Mixed, generation: GroupSnapshot, *assignors: str) -> ConsumerGroup:
+    protocols = {
+        each.member_id: tuple((name, each.subscription) for name in assignors)
+        for each in generation.members
+    }
+    return classic_members.upgrade("g", SETTINGS, generation, protocols, group.topics, 0)
 
 
 def test_partitions_move_between_the_protocols() -> None:
@@ -114,7 +125,7 @@ def test_refusals() -> None:
     assert group.alive("new", 1) is ErrorCode.UNKNOWN_MEMBER_ID
     assert group.alive("old", 1) is ErrorCode.ILLEGAL_GENERATION
     assert group.alive("other", 2, "one") is ErrorCode.FENCED_INSTANCE_ID
-    assert group.group.check_commit("old", 1, [("t", 0)]) is ErrorCode.ILLEGAL_GENERATION
+    assert group.check_commit("old", 1, [("t", 0)]) is ErrorCode.ILLEGAL_GENERATION
     assert classic_members.leave(group.group, LeaveRequest("x")) is ErrorCode.UNKNOWN_MEMBER_ID
     assert classic_members.leave(group.group, LeaveRequest("", "one")) is ErrorCode.NONE
 
@@ -128,7 +139,7 @@ def test_a_classic_group_changes_its_kind_and_back() -> None:
     before = classic_members.downgrade(group.group, names.get)
     assert before is not None
     assert (before.generation, before.protocol, before.leader) == (2, "range", "a")
-    upgraded = classic_members.upgrade("g", SETTINGS, before, group.topics, 0)
+    upgraded = upgrade(group, before, "range")
     assert classic_members.downgrade(upgraded, names.get) == before
     committed = {key: value for key, value in upgraded.changes() if value is not None}
     restored = ConsumerGroup("g", SETTINGS).restore(committed, 0)
@@ -152,3 +163,41 @@ def test_a_group_becomes_classic_in_the_generation_that_its_members_know() -> No
     generation = classic_members.downgrade(group.group, lambda _: "t")
     assert generation is not None
     assert generation.generation == known < group.group.epoch
+
+
+def generation_with(assignor: str, user_data: bytes) -> GroupSnapshot:
+    subscription = wire.consumer_protocol_subscription.ConsumerProtocolSubscription(topics=["t"])
+    assignment = wire.consumer_protocol_assignment.ConsumerProtocolAssignment(user_data=user_data)
+    member = MemberSnapshot(
+        member_id="old",
+        group_instance_id=None,
+        client_id="client",
+        client_host="/host",
+        rebalance_timeout_ms=3_000,
+        session_timeout_ms=6_000,
+        subscription=bytes(2) + wire.encode_data(subscription, 0),
+        assignment=bytes(2) + wire.encode_data(assignment, 0),
+    )
+    return GroupSnapshot("consumer", 1, assignor, "old", (member,))
+
+
+def test_a_group_whose_assignor_sends_its_own_data_is_not_upgraded() -> None:
+    refused(ErrorCode.GROUP_ID_NOT_FOUND, upgrade, Mixed(), generation_with("own", b"x"), "own")
+    for assignor, data in (("own", b""), ("cooperative-sticky", b"x")):
+        assert upgrade(Mixed(), generation_with(assignor, data), assignor).size == 1
+
+
+def test_an_upgrade_keeps_all_assignors_of_a_member() -> None:
+    group = Mixed()
+    group.group = upgrade(group, generation_with("range", b""), "range", "sticky")
+    assert group.classic("other", protocol="sticky").error is ErrorCode.NONE
+
+
+def test_no_further_classic_member_joins_if_migration_is_disabled() -> None:
+    group = Mixed()
+    group.join("static", instance_id="i")
+    group.classic("old")
+    group.group.settings = replace(SETTINGS, may_upgrade=False, may_downgrade=False)
+    refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, group.classic, "other")
+    refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, group.classic, "", group_instance_id="i")
+    assert group.classic("old").error is ErrorCode.NONE

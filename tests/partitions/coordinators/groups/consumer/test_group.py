@@ -45,6 +45,9 @@ class Group:
     def leave(self, name: str, epoch: int = LEAVES, instance: str | None = None) -> None:
         self.group.leave(self.now_us, MemberHeartbeat(name, epoch, instance))
 
+    def check_commit(self, name: str, epoch: int, partitions: list[tuple[str, int]]) -> ErrorCode:
+        return self.group.check_commit(name, epoch, partitions, self.topics.ids.get)
+
     def wait(self, seconds: float) -> None:
         self.now_us += int(seconds * SECOND_US)
         self.group.tick(self.now_us)
@@ -250,7 +253,7 @@ def test_a_regular_expression_finds_new_topics_after_a_while() -> None:
 
 def test_who_may_commit() -> None:
     group = Group()
-    check, first, third = group.group.check_commit, [("t", 0)], [("t", 2)]
+    check, first, third = group.check_commit, [("t", 0)], [("t", 2)]
     assert check("", -1, first) is ErrorCode.NONE, "an operator, without members"
     group.join("a")
     assert check("", -1, first) is ErrorCode.UNKNOWN_MEMBER_ID
@@ -263,8 +266,8 @@ def test_who_may_commit() -> None:
     assert check("a", 3, first) is ErrorCode.STALE_MEMBER_EPOCH
     group.group = ConsumerGroup("g", SETTINGS).restore(dict(group.group.changes()), 0)
     group.beat("a", 2)
-    assert group.group.check_commit("a", 1, first) is ErrorCode.NONE
-    assert group.group.check_commit("a", 1, third) is ErrorCode.STALE_MEMBER_EPOCH
+    assert group.check_commit("a", 1, first) is ErrorCode.NONE
+    assert group.check_commit("a", 1, third) is ErrorCode.STALE_MEMBER_EPOCH
 
 
 def test_a_new_coordinator_goes_on() -> None:
@@ -327,3 +330,24 @@ def test_a_member_keeps_its_epoch_until_it_has_nothing_to_revoke() -> None:
     kept = group.beat("a", 1).assigned
     group.join("c")
     assert told(group.beat("a", 1, owned=kept)) == ("a", 1, group.t(0, 1))
+
+
+def test_a_new_coordinator_accepts_an_older_epoch_before_any_heartbeat() -> None:
+    group = Group()
+    group.join("a")
+    group.join("b")
+    assert group.beat("a", 1, owned=group.t(0, 1)).epoch == 2
+    stored = {key: value for key, value in group.group.changes() if value is not None}
+    group.group = ConsumerGroup("g", SETTINGS).restore(stored, 0)
+    assert group.check_commit("a", 1, [("t", 0)]) is ErrorCode.NONE
+    assert group.check_commit("a", 1, [("t", 3)]) is ErrorCode.STALE_MEMBER_EPOCH
+
+
+def test_a_member_that_takes_over_another_instance_id_releases_its_own() -> None:
+    group = Group()
+    group.join("a", instance_id="x")
+    group.join("b", instance_id="y")
+    group.leave("b", LEAVES_FOR_NOW, "y")
+    group.join("a", instance_id="y")
+    group.leave("a")
+    assert group.join("c", instance_id="x").assigned == group.t(0, 1, 2, 3)

@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 import pytest
@@ -137,7 +138,7 @@ def test_offsets_are_committed_by_who_has_the_task() -> None:
     of_topic = {"0": "lines", "1": "words"}
     places = [(of_topic[work.subtopology], number) for work, number in everything]
     mine = [(of_topic[work.subtopology], number) for work, number in kept or ()]
-    check = group.group.check_commit
+    check = partial(group.group.check_commit, id_of=group.topics.ids.get)
     assert check("a", 3, places) is ErrorCode.NONE
     assert check("a", 2, mine) is ErrorCode.NONE, "sent before it heard of the new epoch"
     assert check("a", 2, places) is ErrorCode.STALE_MEMBER_EPOCH
@@ -147,8 +148,8 @@ def test_offsets_are_committed_by_who_has_the_task() -> None:
     assert check("", -1, mine) is ErrorCode.UNKNOWN_MEMBER_ID
     committed: dict[ConsumerKey, bytes] = dict(group.group.changes())
     restored = StreamsGroup("g", SETTINGS).restore(committed, 0)
-    assert restored.check_commit("a", 2, mine) is ErrorCode.NONE
-    assert restored.check_commit("a", 1, mine) is ErrorCode.STALE_MEMBER_EPOCH
+    assert restored.check_commit("a", 2, mine, group.topics.ids.get) is ErrorCode.NONE
+    assert restored.check_commit("a", 1, mine, group.topics.ids.get) is ErrorCode.STALE_MEMBER_EPOCH
 
 
 def test_members_know_where_to_ask_for_states() -> None:
