@@ -59,16 +59,19 @@ def test_members_have_tasks_and_the_sources_a_lag(quorate: Runner, broker: Broke
     assert (found["type"], found["state"], found["problem"]) == ("Streams", "Stable", None)
     assert (found["epoch"], found["assignment_epoch"], found["coordinator"]) == (3, 3, 1)
     shown = [(m["member"], m["epoch"], m["active"], m["standby"]) for m in found["members"]]
-    assert shown == [("a", 3, {"0": [0, 1]}, {}), ("b", 3, {"1": [0, 1]}, {"0": [0, 1]})]
+    assert shown == [
+        ("a", 3, {"0": [0], "1": [0]}, {"0": [1]}),
+        ("b", 3, {"0": [1], "1": [1]}, {"0": [0]}),
+    ]
     rows = [(r["topic"], r["partition"], r["lag"], r["member"]) for r in found["offsets"]]
-    assert rows == [(WORDS, 0, 3, "b"), (WORDS, 1, 0, "b"), ("t", 0, 10, "a"), ("t", 1, 0, "a")]
+    assert rows == [(WORDS, 0, 3, "a"), (WORDS, 1, 0, "b"), ("t", 0, 10, "a"), ("t", 1, 0, "b")]
     assert found["lag"] == 13
     parts = {part["subtopology"]: part for part in found["topology"]}
     assert (parts["0"]["source_topics"], parts["0"]["changelogs"]) == (["t"], [COUNTS])
     assert parts["0"]["repartition_sinks"] == parts["1"]["repartition_sources"] == [WORDS]
     text = quorate("group", "describe", "app", "--members").out
     lines = [line.split() for line in text.splitlines()]
-    assert ["1:0,1", "0:0,1", "-"] in [words[-3:] for words in lines]
+    assert ["0:1", "1:1", "0:0", "-"] in [words[-4:] for words in lines]
     assert ["0", "t", "1"] in lines
 
 
