@@ -1,5 +1,5 @@
-"""Explains file errors that do not mean damage: a wrong owner or mode, or a read-only file
-system."""
+"""Explains file errors that do not mean damage: a wrong owner or mode, a read-only file system,
+or a lack of space."""
 
 from __future__ import annotations
 
@@ -8,8 +8,11 @@ import os
 from typing import Final
 
 DENIED: Final = (errno.EACCES, errno.EPERM, errno.EROFS)
-NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
+DISK_FULL: Final = (errno.ENOSPC, errno.EDQUOT)
+NO_SPACE: Final = (*DISK_FULL, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 """A temporary lack of disk space, file descriptors or memory."""
+_UNEXPLAINED_FREE_BYTES: Final = 128 * 1024 * 1024
+"""No single write is this large, so one that fails with more free space has met another limit."""
 
 
 class AccessDenied(PermissionError):
@@ -40,7 +43,23 @@ def cure(code: int | None) -> str:
 
 
 def explain(error: OSError, path: str) -> None:
-    """Raise AccessDenied for `path` if `error` means that access was denied, and else do
-    nothing."""
+    """Raise AccessDenied for `path` if `error` means that access was denied. If it means a lack of
+    space that `df` does not show, add to its text what has run out."""
     if error.errno in DENIED:
         raise AccessDenied(error.errno, error.strerror, path) from None
+    if error.errno in DISK_FULL and (shortage := _shortage(error.errno, path)):
+        error.strerror = f"{error.strerror} ({shortage})"
+
+
+def _shortage(code: int | None, path: str) -> str:
+    if code == errno.EDQUOT:
+        return "a quota is used up, whatever `df` shows: the way out is to raise the quota"
+    try:
+        usage = os.statvfs(os.path.dirname(path))
+    except OSError:
+        return ""
+    if usage.f_files > 0 and usage.f_favail == 0:
+        return "the file system has no free inodes: see `df -i`"
+    if usage.f_bavail * usage.f_frsize > _UNEXPLAINED_FREE_BYTES:
+        return "`df` shows free space, so a quota may be used up: then raise the quota"
+    return ""

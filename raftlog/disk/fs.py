@@ -9,19 +9,21 @@ from __future__ import annotations
 import errno
 import os
 import shutil
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from raftlog import system
 from raftlog.buffers import drop_bytes
-from raftlog.disk.access import explain
+from raftlog.disk.access import DISK_FULL, explain
+from raftlog.disk.preallocation import Preallocation
 from raftlog.errors import DiskFailed
 from raftlog.only_reads import only_reads
 from raftlog.seams import File, FileSystem
 from raftlog.system import VECTORS_MAX, write_at
 from raftlog.system.direct_writes import write_direct
-from raftlog.system.files import start_write_back
+from raftlog.system.files import reclaims_preallocation, start_write_back
 from raftlog.system.page_cache import CachedReader, uncached
 from raftlog.types import Buffer
 from raftlog.volumes import Volume
@@ -43,23 +45,53 @@ def _make_directory(path: str) -> None:
     try:
         _call(os.makedirs, path, 0o700, True)
     except FileExistsError:
-        if os.path.exists(path):
+        try:
+            _call(os.stat, path)  # A failed file system raises its own error here.
+        except FileNotFoundError:
+            text = "It is a link to nothing. Is its disk mounted?"
+            raise FileExistsError(errno.EEXIST, text, path) from None
+        raise
+
+
+class OpenFiles:
+    """The open files of one `OsFileSystem`, and whether any of its syncs has failed."""
+
+    def __init__(self) -> None:
+        self.files: set[OsFile] = set()
+        self.has_failed_sync = False
+
+    def sync(self, fd: int, path: str, *, data_only: bool) -> None:
+        """Sync a file or a directory, and remember a failure."""
+        try:
+            system.sync(fd, data_only=data_only)
+        except OSError as error:
+            self.has_failed_sync = True
+            if error.errno in DISK_FULL:
+                explain(error, path)
             raise
-        text = "It is a link to nothing. Is its disk mounted?"
-        raise FileExistsError(errno.EEXIST, text, path) from None
+
+    def close(self) -> None:
+        """Close what a failed node has left open."""
+        for file in list(self.files):
+            file.close()
 
 
 class OsFile:
     """An open file of the operating system, which implements `raftlog.seams.File`."""
 
-    __slots__ = ("_cached", "_fd", "_syncs", "on_closed", "path")
+    __slots__ = ("_cached", "_fd", "_opened", "_syncs", "on_closed", "path", "preallocation")
 
-    def __init__(self, path: str, *, create: bool, syncs: bool = True) -> None:
+    def __init__(
+        self, path: str, *, create: bool, syncs: bool = True, opened: OpenFiles | None = None
+    ) -> None:
         self.path = path
+        self.preallocation: Preallocation | None = None
         self.on_closed: Callable[[], object] | None = None
         self._syncs = syncs
         self._cached: CachedReader | None = None
         self._fd: int = _call(os.open, path, _FLAGS | os.O_CREAT if create else _FLAGS, 0o600)
+        self._opened = opened or OpenFiles()
+        self._opened.files.add(self)
 
     def fileno(self) -> int:
         """Return the file descriptor, for example for sendfile."""
@@ -68,6 +100,8 @@ class OsFile:
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
         """Write all of `buffers` (byte-sized items only) at `offset`, or raise OSError."""
         total = sum(map(len, buffers))
+        if self.preallocation is not None:
+            self.preallocation.note(self.path, total)
         try:
             if len(buffers) <= VECTORS_MAX and write_at(self._fd, buffers, offset) == total:
                 return
@@ -84,10 +118,14 @@ class OsFile:
         (`raftlog.seams.DirectFile`)."""
         try:
             if self._syncs and write_direct(self._fd, self.path, buffers, offset):
+                if self.preallocation is not None:
+                    self.preallocation.note(self.path, sum(map(len, buffers)))
                 return
         except OSError as error:
-            explain(error, self.path)
-            raise
+            # XFS takes back all preallocated space only for a write through the page cache.
+            if self.preallocation is None or error.errno not in DISK_FULL:
+                explain(error, self.path)
+                raise
         self.pwrite(buffers, offset)
 
     def _write_slice(self, buffers: Sequence[Buffer], offset: int) -> int:
@@ -130,7 +168,7 @@ class OsFile:
         """Make the file's data durable. Never retry after an error: the kernel may have dropped
         pages."""
         if self._syncs:
-            system.sync(self._fd, data_only=True)
+            self._opened.sync(self._fd, self.path, data_only=True)
 
     def start_write_back(self, end: int) -> None:
         """Ask the kernel to start writing the bytes before `end`, because they will be synced soon.
@@ -142,7 +180,7 @@ class OsFile:
 
     def truncate(self, size: int) -> None:
         """Set the file's length to `size` bytes, by cutting it or by extending it with zeros."""
-        os.ftruncate(self._fd, size)
+        _call(lambda _: os.ftruncate(self._fd, size), self.path)
 
     @only_reads
     def size(self) -> int:
@@ -153,6 +191,7 @@ class OsFile:
         """Close the file without a sync. A second call does nothing."""
         fd, self._fd, self._cached = self._fd, -1, None
         if fd >= 0:
+            self._opened.files.discard(self)
             os.close(fd)
             if self.on_closed is not None:
                 self.on_closed()
@@ -172,6 +211,11 @@ class OsFileSystem:
         self._syncs = sync
         _make_directory(str(self.root))
         self._prefix = f"{self.root}/"  # joining Paths takes 50 times as long
+        self.opened = OpenFiles()
+        self.other_files: Callable[[], Iterable[str]] = tuple
+        """Lists the files that another process writes, for `Preallocation`."""
+        self._preallocation: dict[int, Preallocation | None] = {}
+        """For each device that `volume` has measured; None unless it has XFS."""
 
     def _resolve(self, path: str) -> str:
         if path.startswith("/") or ".." in path.split("/") or "\0" in path:
@@ -181,7 +225,12 @@ class OsFileSystem:
     def open(self, path: str, *, create: bool = False) -> OsFile:
         """Open a file for reading and writing. With `create`, a missing file is made with mode
         0600."""
-        return OsFile(self._resolve(path), create=create, syncs=self._syncs)
+        file = OsFile(self._resolve(path), create=create, syncs=self._syncs, opened=self.opened)
+        if any(self._preallocation.values()):
+            file.preallocation = self._preallocation.get(os.fstat(file.fileno()).st_dev)
+            if file.preallocation is not None:
+                file.preallocation.note(file.path, 0)
+        return file
 
     def try_open(self, path: str) -> OsFile:
         """Open an existing file for a caller that can handle a failure.
@@ -238,7 +287,7 @@ class OsFileSystem:
             return
         fd = _call(os.open, self._resolve(path), os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
-            system.sync(fd)
+            self.opened.sync(fd, self._resolve(path), data_only=False)
         finally:
             os.close(fd)
 
@@ -246,8 +295,7 @@ class OsFileSystem:
     def free_bytes(self) -> int:
         """Return the bytes that an unprivileged process may still allocate on the file system that
         holds this directory tree."""
-        usage = os.statvfs(self.root)
-        return usage.f_bavail * usage.f_frsize
+        return self.volume("").free_bytes
 
     @only_reads
     def total_bytes(self) -> int:
@@ -262,15 +310,27 @@ class OsFileSystem:
         If `path` is missing or inaccessible, its nearest accessible parent is used.
         """
         try:
-            usage, device = os.statvfs(self._resolve(path)), os.stat(self._resolve(path)).st_dev
+            device = os.stat(self._resolve(path)).st_dev
+            if device not in self._preallocation:
+                is_xfs = reclaims_preallocation(device)
+                self._preallocation[device] = (
+                    Preallocation(device, self.other_files) if is_xfs else None
+                )
+            measure = partial(_measure, self._resolve(path), device)
+            preallocation = self._preallocation[device]
+            return measure() if preallocation is None else preallocation.corrected(measure)
         except OSError:
             if not path:
                 raise
             return self.volume(path.rpartition("/")[0])
-        total_bytes, free_bytes = usage.f_blocks * usage.f_frsize, usage.f_bavail * usage.f_frsize
-        if usage.f_files <= 0 or usage.f_favail < 0:  # btrfs has no total, and CephFS no free ones
-            return Volume(total_bytes, free_bytes, 0, 0, device)
-        return Volume(total_bytes, free_bytes, usage.f_files, usage.f_favail, device)
+
+
+def _measure(path: str, device: int) -> Volume:
+    usage = os.statvfs(path)
+    total_bytes, free_bytes = usage.f_blocks * usage.f_frsize, usage.f_bavail * usage.f_frsize
+    if usage.f_files <= 0 or usage.f_favail < 0:  # btrfs has no total, and CephFS no free ones
+        return Volume(total_bytes, free_bytes, 0, 0, device)
+    return Volume(total_bytes, free_bytes, usage.f_files, usage.f_favail, device)
 
 
 def replace_file(fs: FileSystem, name: str, data: bytes) -> None:

@@ -377,8 +377,13 @@ class DirectoryLock:
                 f"{self._path.parent} is in use by process {holder}: stop it first, or give "
                 "each node a directory of its own"
             ) from None
-        os.ftruncate(fd, 0)
-        os.pwrite(fd, f"{os.getpid()}\n".encode(), 0)
+        try:
+            os.ftruncate(fd, 0)
+            os.pwrite(fd, f"{os.getpid()}\n".encode(), 0)
+        except OSError as error:
+            os.close(fd)
+            explain(error, str(self._path))
+            raise
         self._fd = fd
 
     def fileno(self) -> int:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
+import re
 import tempfile
 import threading
 from collections.abc import Callable, Iterator, Sequence
@@ -70,6 +71,14 @@ def write_at(descriptor: int, buffers: Sequence[Buffer], offset: int) -> int:
     if hasattr(os, "pwritev"):
         return os.pwritev(descriptor, buffers, offset)
     return os.pwrite(descriptor, b"".join(buffers), offset)
+
+
+def reclaims_preallocation(device: int) -> bool:
+    """Return whether `device` has XFS, on a kernel that frees the space behind the ends of files
+    before any operation fails for lack of space. Before Linux 5.12, only some did that."""
+    number = f"{os.major(device)}:{os.minor(device)}"
+    is_xfs = re.search(rf"(?m)^\d+ \d+ {number} .* - xfs ", kernel.read("/proc/self/mountinfo"))
+    return bool(is_xfs) and [*map(int, re.findall(r"\d+", os.uname().release))] >= [5, 12]
 
 
 @contextmanager

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import subprocess
 from collections.abc import Callable
 from contextlib import suppress
@@ -11,7 +12,7 @@ import trio
 
 from partitions.storage.compaction.job import CompactionFailure, CompactionJob, CompactionResult
 from partitions.storage.compaction.messages import MESSAGE_BYTES_MAX, decode_result, encode_job
-from partitions.storage.compaction.process import NO_FSYNC
+from partitions.storage.compaction.process import NO_FSYNC, NO_MEMORY
 from raftlog import launcher
 from raftlog.boundary import Boundary
 from raftlog.errors import PeerFault
@@ -132,4 +133,6 @@ async def _exchange(process: trio.Process, message: bytes) -> CompactionResult |
             for frame in frames.feed(data):
                 return decode_result(bytes(frame))
     status = await process.wait()
+    if status == -signal.SIGKILL:
+        return CompactionFailure(f"the compaction process was killed, probably {NO_MEMORY}", False)
     return CompactionFailure(f"the compaction process ended with status {status}", False)

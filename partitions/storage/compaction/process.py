@@ -15,6 +15,8 @@ import sys
 import threading
 import time
 import traceback
+from functools import partial
+from glob import escape, iglob
 from queue import SimpleQueue
 
 from partitions.storage.compaction.compact import attempt
@@ -27,9 +29,9 @@ from partitions.storage.compaction.messages import (
 from raftlog import system
 from raftlog.disk.fs import OsFileSystem
 from raftlog.framing import PREFIX_BYTES, frame_bytes
-from raftlog.seams import FileSystem
 
 NO_FSYNC = "--no-fsync"
+NO_MEMORY = "for lack of memory: raise the memory limit, or lower log.cleaner.dedupe.buffer.size"
 LOWEST_PRIORITY = 19
 """The nice value, which also gives the lowest disk priority above the idle class. Idle would be too
 low: the write-ahead log's syncs may have to wait for writes of this process."""
@@ -43,8 +45,8 @@ def main(arguments: list[str]) -> None:
     for sent_to_all in (signal.SIGINT, signal.SIGTERM):  # by terminals, and by systemd
         signal.signal(sent_to_all, signal.SIG_IGN)
     jobs: SimpleQueue[CompactionJob] = SimpleQueue()
-    fs = OsFileSystem(arguments[0], sync=NO_FSYNC not in arguments)
-    threading.Thread(target=_work, args=(fs, jobs), daemon=True).start()
+    sync = NO_FSYNC not in arguments
+    threading.Thread(target=_work, args=(arguments[0], sync, jobs), daemon=True).start()
     source = sys.stdin.buffer
     while len(prefix := source.read(PREFIX_BYTES)) == PREFIX_BYTES:
         size = frame_bytes(prefix, max_frame_bytes=MESSAGE_BYTES_MAX)
@@ -52,11 +54,18 @@ def main(arguments: list[str]) -> None:
     os._exit(0)
 
 
-def _work(fs: FileSystem, jobs: SimpleQueue[CompactionJob]) -> None:
+def _work(directory: str, sync: bool, jobs: SimpleQueue[CompactionJob]) -> None:
     while True:
         job = jobs.get()
         try:
+            fs = OsFileSystem(directory, sync=sync)
+            partitions = os.path.join(directory, os.path.dirname(job.directory))
+            fs.other_files = partial(iglob, f"{escape(partitions)}/*/*")
             result = attempt(fs, job, time.sleep)
+        except OSError as error:
+            result = CompactionFailure(str(error), False)
+        except MemoryError:
+            result = CompactionFailure(f"the compaction failed {NO_MEMORY}", False)
         except Exception as error:
             traceback.print_exc()
             result = CompactionFailure(f"unexpected error, see the log: {error!r}", False)

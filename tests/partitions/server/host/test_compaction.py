@@ -88,7 +88,7 @@ async def test_a_process_serves_one_job_after_another_and_is_replaced(tmp_path: 
         assert children() - before == {process}
         os.kill(process, 9)
         failure = await processes.result(job)
-        assert failure == CompactionFailure("the compaction process ended with status -9", False)
+        assert "killed, probably for lack of memory" in failure.reason and not failure.is_corrupt
         assert isinstance(await processes.result(job), CompactionResult)
     assert not children() - before  # those of earlier tests may end meanwhile
 
