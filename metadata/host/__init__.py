@@ -4,7 +4,7 @@
   `views` and `events` build on it. `view_copies` is the dict that a view returns, and `releases`
   tells an early release of a lock from its loss.
 - `opening` runs a member in this process, for which `member` implements the interface. `bootstrap`
-  handles the first start, and `peers` tracks the other members' addresses.
+  handles the first start, `full_disk` the wait for space, and `peers` the others' addresses.
 - `client` implements the interface for members in other processes, and `dialling` picks one of
   them. `client_connections` has both ends of those connections, and `protection` their secrets and
   TLS.

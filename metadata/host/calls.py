@@ -9,7 +9,7 @@ from typing import Any
 
 from trio.lowlevel import Abort, Task, checkpoint, current_task, reschedule, wait_task_rescheduled
 
-from metadata.store.errors import Closed
+from metadata.store.errors import Closed, Unavailable
 from raftlog.seams import Reactor
 
 
@@ -53,6 +53,8 @@ class AwaitedCalls:
         self._has_timer = False
         self._error: Closed | None = None
         """Once the store is closed, all further calls raise this error."""
+        self.outage = ""
+        """Why calls fail for now; empty while the member runs."""
 
     async def wait(self, call: AwaitedCall) -> bool:
         """Wait for a call, and return True if it was answered, or False if it timed out. If the
@@ -90,9 +92,24 @@ class AwaitedCalls:
             call.resume()
 
     def check_open(self) -> None:
-        """Raise the error that has closed the store, if it is closed."""
+        """Raise the error that has closed the store, or Unavailable during an outage."""
         if self._error is not None:
             raise self._error.with_traceback(None)
+        if self.outage:
+            raise Unavailable(self.outage)
+
+    def suspend(self, reason: str) -> None:
+        """Refuse new calls until `resume`, and end the pending ones as a timeout would.
+
+        They get no error here, because only the caller can find out whether its write was sent.
+        """
+        self.outage = reason
+        for call in self._open:
+            call.resume()
+
+    def resume(self, reactor: Reactor) -> None:
+        """Accept calls again, with timeouts on `reactor`. A closed store stays closed."""
+        self._reactor, self._has_timer, self.outage = reactor, False, ""
 
     def end(self, error: Closed) -> None:
         """Fail all pending and future calls with this error. If the store was closed before, the

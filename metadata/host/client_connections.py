@@ -129,6 +129,9 @@ async def _greet(sock: socket.socket, protection: Protection) -> dict[str, Any]:
     heard = await read_hello_frame(sock)
     fields = decode_hello(heard, secret)
     await prove(sock, secret, hello, heard)
+    refusal = fields.get("refusal")
+    if refusal and isinstance(refusal, str) and refusal.isprintable():
+        raise PeerFault(refusal)
     return fields
 
 
@@ -267,6 +270,8 @@ class StoreGuests:
         self._cluster_id = cluster_id
         self._ended = ended
         self.complaints = complaints
+        self.refusal = ""
+        """Why the member cannot serve clients now, which its hello tells them."""
 
     async def meet(self, plain: socket.socket, other: Callable[[], None] = lambda: None) -> None:
         """Serve a connection that was just accepted, beginning with the TLS handshake if there is
@@ -324,6 +329,7 @@ class StoreGuests:
             cluster=self._cluster_id,
             restored=is_successor(self._cluster_id),
             nonce=draw_nonce(secret.encode()),
+            refusal=self.refusal,
         )
         try:
             decode_hello(hello, secret.encode())

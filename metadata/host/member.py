@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 from functools import partial
 from types import ModuleType
 from typing import Any, Final
+from urllib.parse import urlsplit
 
 import trio
 
@@ -15,20 +16,25 @@ from metadata.host.events import Events
 from metadata.host.protection import Protection
 from metadata.host.store import Store
 from metadata.store.auth.changes import MEMBER
-from metadata.store.errors import Unavailable
+from metadata.store.errors import Closed, Unavailable
 from metadata.store.member import StoreMember
 from metadata.store.operations import Operation, Range
 from metadata.store.stale_snapshots import parts_of_replica
+from metadata.store.state.keyspace import Keyspace
 from metadata.store.state.ranges import select
 from metadata.store.state.rows import Row
 from metadata.store.state.transactions import read
 from metadata.store.tls import Tls
 from metadata.store.values import MemberStatus, Status
-from metadata.store.watchers import Changes, check_watchable
+from metadata.store.watchers import Changes, Watcher, check_watchable
+from raftlog.addresses import join, split
 from raftlog.errors import CannotSave, Misconfigured
 from raftlog.host import RaftHost
 from raftlog.host.reactor import Wake
+from raftlog.logs import get_logger
 from raftlog.seams import Reactor
+
+log = get_logger()
 
 RETRY_S: Final = 0.05
 
@@ -42,6 +48,12 @@ def _etcd(what: str) -> ModuleType:
             "pip install h11 hpack msgspec protobuf (docs/start/install.md)"
         ) from error
     return metadata.host.etcd
+
+
+def _as_bound(address: str | int, url: str) -> str:
+    """Return `address` with the port of `url`, if it has left the choice to the system."""
+    host, port = split(f":{address}" if isinstance(address, int) else address, to_bind=True)
+    return join(host, port or urlsplit(url).port or 0)
 
 
 class LocalStore(Store):
@@ -63,6 +75,34 @@ class LocalStore(Store):
         self.nursery = nursery
         self._timeout_s = timeout_s
         self._calls = AwaitedCalls(reactor, int(timeout_s * 1e6))
+        self._member_tasks = nursery
+        """For tasks that end when the member stops, unlike those of leases and views."""
+        self._ports: list[Callable[[], Awaitable[str]]] = []
+        """Each opens a port of `serve_etcd` or `serve_metrics` again."""
+        self._watches: set[Wake] = set()
+        self._on_failure: Callable[[Closed], object] | None = None
+
+    async def _attach(self, member: StoreMember, host: RaftHost, tasks: trio.Nursery) -> None:
+        """Serve calls, ports and watches with a member that has just opened the directory."""
+        self.member, self._host, self._member_tasks = member, host, tasks
+        for open_port in self._ports:
+            await open_port()
+        self._calls.resume(member.reactor)
+        for woken in self._watches:
+            woken.set()
+
+    def _forget_keys(self) -> None:
+        """Free the keys of a member that has stopped, so that they are not in memory twice."""
+        self.member.machine.keys = Keyspace()
+
+    def fail(self, error: Closed) -> None:
+        super().fail(error)
+        on_failure, self._on_failure = self._on_failure, None
+        if on_failure is not None:
+            try:
+                on_failure(error)
+            except (Exception, SystemExit):
+                log.exception("the store's on_failure has failed")
 
     async def members(self) -> list[MemberStatus]:
         await self._checkpoint()
@@ -71,18 +111,23 @@ class LocalStore(Store):
     async def serve_etcd(
         self, address: str | int, *, tls: Tls | bool = True, advertise: str = ""
     ) -> str:
-        assert self._host is not None
-        start = _etcd("etcd's API").start
-        url: str = await start(
-            self.nursery, self.member, self._host, address, self._protection, tls, advertise
-        )
+        self._calls.check_open()
+        open_port = partial(self._open_port, _etcd("etcd's API").start)
+        options = self._protection, tls, advertise
+        url = await open_port(address, *options)
+        bound = address if advertise else _as_bound(address, url)
+        self._ports.append(partial(open_port, bound, *options))
         return url
 
     async def serve_metrics(self, address: str | int) -> str:
-        assert self._host is not None
-        start = _etcd("a port for metrics").start_metrics
-        url: str = await start(self.nursery, self.member, self._host, address)
+        self._calls.check_open()
+        open_port = partial(self._open_port, _etcd("a port for metrics").start_metrics)
+        url = await open_port(address)
+        self._ports.append(partial(open_port, _as_bound(address, url)))
         return url
+
+    async def _open_port(self, start: Callable[..., Awaitable[str]], *arguments: object) -> str:
+        return await start(self._member_tasks, self.member, self._host, *arguments)
 
     def _fresh(self, max_age_ms: int | None) -> Awaitable[None]:
         fresh = self.member.reads.need_not_ask(max_age_ms)
@@ -141,6 +186,8 @@ class LocalStore(Store):
         return self.member.session.give_up(call)
 
     def _late(self, what: str) -> str:
+        if self._calls.outage:
+            return f"{what}; {self._calls.outage}"
         leader = self.member.replica.state.leader
         why = "there is no leader: is a majority of the members running and connected?"
         if leader is not None:
@@ -154,13 +201,16 @@ class LocalStore(Store):
         return self.member.status()
 
     async def _snapshot(self, stale: bool) -> AsyncGenerator[bytes, None]:
+        self._calls.check_open()
         member = self.member
         if not stale:
             await self._current()
         try:
             for part in parts_of_replica(member.replica) if stale else member.machine.snapshot():
                 yield part
-                await trio.lowlevel.checkpoint()
+                await self._checkpoint()
+                if member is not self.member:
+                    raise Unavailable("the member has restarted during the snapshot")
         except CannotSave as error:
             raise Unavailable(str(error)) from error
 
@@ -199,16 +249,29 @@ class LocalStore(Store):
         elif after > self.member.machine.keys.revision:  # This member may only lag.
             await self._current()
             check_watchable(after, self.member.machine.keys.revision)
-        woken = Wake()
-        watcher = self.member.watchers.add(key, end, after, woken.set)
-        self.member.watchers.report_progress(watcher)
+        woken, member, seen = Wake(), self.member, after
+
+        def add() -> Watcher:
+            added = member.watchers.add(key, end, seen, woken.set)
+            member.watchers.report_progress(added)
+            return added
 
         async def fetch() -> tuple[int, list[Changes]]:
+            nonlocal member, watcher, seen
             await woken.wait()
+            if self._calls.outage:
+                return seen, []
+            if member is not self.member:
+                member = self.member
+                watcher = add()
             found = watcher.take()
-            return watcher.seen, found
+            seen = watcher.seen
+            return seen, found
 
+        watcher = add()
+        self._watches.add(woken)
         try:
             yield Events(fetch, after, woken.set)
         finally:
-            self.member.watchers.remove(watcher)
+            self._watches.remove(woken)
+            member.watchers.remove(watcher)

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import os
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from typing import NoReturn
 
 import trio
 
+from metadata.host import full_disk
 from metadata.host.background import background
 from metadata.host.blocks import async_block, require_trio
 from metadata.host.bootstrap import ensure_bootstrapped
@@ -19,6 +22,7 @@ from metadata.host.peers import StorePeers, checked_moves
 from metadata.host.protection import Protection
 from metadata.rpc import Rpc
 from metadata.store import arguments
+from metadata.store.errors import Closed
 from metadata.store.level_marker import StoreLevelMarker
 from metadata.store.member import StoreLimits, StoreMember, checked_limits, member_of
 from metadata.store.membership import check_address
@@ -26,10 +30,13 @@ from metadata.store.state.machine import ENTRY_BYTES_MAX, GROUP, ReplicatedObjec
 from metadata.store.state.members import ListedMember
 from metadata.store.tls import Tls
 from raftlog.addresses import is_loopback, split
+from raftlog.backoff import Backoff
 from raftlog.boundary import PeriodicTask
+from raftlog.disk.properties import DirectoryLock
 from raftlog.engine import Engine, MachineReplica
 from raftlog.errors import CorruptLog, Misconfigured
 from raftlog.host import Complaints, RaftHost
+from raftlog.host.forks import keep_from_children
 from raftlog.host.heap import Heap
 from raftlog.host.reactor import Wake
 from raftlog.logs import get_logger
@@ -57,8 +64,8 @@ class _Opened:
     ) -> None:
         """`is_local` says that the member's port is on the loopback interface."""
         self._is_open = not (is_local or protection.keeps_clients_out)
-        self._host = host
-        self._peers = peers
+        self.host = host
+        self.peers = peers
         self._protection = protection
         self._limits = limits
         machine = StoreMachine(objects)
@@ -73,18 +80,18 @@ class _Opened:
         host.on_engine = self._begin
 
     def _begin(self, engine: Engine) -> None:
-        reactor, me = engine.reactor, self._host.me
+        reactor, me = engine.reactor, self.host.me
         rpc = Rpc(reactor, me, engine.send_app_frame, partial(engine.send_app_frame, wait=True))
         engine.on_app_frame = rpc.receive
         engine.on_peer_lost = lambda peer: rpc.disconnected(peer.node)
-        properties = self._peers.properties
+        properties = self.peers.properties
         self.member = member_of(engine, rpc, self._replica, properties, self._limits)
         self.member.upgrades.on_raised = self._marker.applied
         self._addresses = PeriodicTask(
-            reactor, "store addresses", lambda: self._peers.changed(*self._present)
+            reactor, "store addresses", lambda: self.peers.changed(*self._present)
         )
         self.member.membership.on_present = self._use_addresses
-        mesh = self._host.mesh
+        mesh = self.host.mesh
         assert mesh is not None
         guests = mesh.guests = guests_of(
             self.member, properties.cluster_id, mesh.run_pass, Complaints(reactor), self._protection
@@ -113,6 +120,75 @@ class _Opened:
         raise CorruptLog(self._replica.offline_reason)
 
 
+@dataclass
+class _Supervisor:
+    """Runs a store's member, and replaces it with a new one after a full disk has stopped it."""
+
+    prepare: Callable[[], _Opened]
+    peers: Sequence[str]
+    listen: tuple[str, int]
+    protection: Protection
+    timeout_s: float
+    may_reopen: bool
+    store: LocalStore | None = None
+    """None until the first start has succeeded."""
+
+    async def run(self, nursery: trio.Nursery, *, task_status: trio.TaskStatus[None]) -> None:
+        """Hold the directory's lock and run members, until one fails for another reason."""
+        opened, backoff = self.prepare(), Backoff(full_disk.CHECK_S, full_disk.PAUSE_MAX_S)
+        own_certificates = len(self.protection.followed)
+        with keep_from_children(DirectoryLock(opened.host.fs.root)) as lock:
+            while True:
+                fs, began = opened.host.fs, trio.current_time()
+                try:
+                    await self._run_member(opened, nursery, task_status.started)
+                except Exception as error:
+                    reason = full_disk.lack_of_space(error, fs)
+                    if not (reason and self.may_reopen and self.store):
+                        raise
+                    self.store._calls.suspend(reason)
+                    log.error("the member has stopped", reason=reason, directory=str(fs.root))
+                fs.opened.close()
+                del self.protection.followed[own_certificates:]  # those of the etcd ports
+                if trio.current_time() - began > full_disk.PAUSE_MAX_S:
+                    backoff.reset()
+                async with trio.open_nursery() as port:
+                    port.start_soon(full_disk.refuse_clients, self.listen, self.protection, reason)
+                    await full_disk.wait_for_space(fs, lock, backoff.next())
+                    port.cancel_scope.cancel()
+                self.store._forget_keys()
+                opened = self.prepare()
+
+    async def _run_member(
+        self, opened: _Opened, nursery: trio.Nursery, on_first_start: Callable[[], None]
+    ) -> NoReturn:
+        host, others = opened.host, opened.peers
+        async with trio.open_nursery() as tasks:
+            await tasks.start(host._run_locked)
+            member = opened.member
+            tasks.start_soon(opened.until_offline)
+            tasks.start_soon(self.protection.follow_files)
+            tasks.start_soon(others.until_removed, member, opened.connections)
+            store = self.store or LocalStore(
+                member, member.reactor, nursery, self.timeout_s, host, self.protection
+            )
+            await store._attach(member, host, tasks)
+            if self.store is None:
+                await others.check_address(self.peers, opened.connections, store._write)
+                others.warn_of_non_members(self.peers)
+                self.store = store
+                on_first_start()
+            else:
+                log.warning("the member has opened again", directory=str(host.fs.root))
+            tasks.start_soon(others.warn_if_moved, member)
+            tasks.start_soon(others.record_move, member, store._write)
+        raise AssertionError("a member's tasks only end by failing")
+
+    def fail(self, error: Closed) -> None:
+        if self.store is not None:
+            self.store.fail(error)
+
+
 @async_block
 @asynccontextmanager
 async def open_store(
@@ -131,6 +207,7 @@ async def open_store(
     moved: Mapping[str, str] | None = None,
     alternate_secret: str = "",
     alternate_peer_secret: str = "",
+    on_failure: Callable[[Closed], object] | None = None,
 ) -> AsyncIterator[LocalStore]:
     """Run a member of a store during an `async with` block.
 
@@ -148,6 +225,8 @@ async def open_store(
     - With `sync=False`, writes do not wait for the disk, so a power loss may lose acknowledged
       ones.
     - `moved` maps old addresses to new ones, for a start after a majority of the members has moved.
+    - `on_failure` is called in the store's thread if the member ends for good, so that a server can
+      exit. A write to a full disk is no such end: the member opens again when there is space.
     - `objects` is for `quorate.store.syncobj`.
     """
     require_trio("open")
@@ -160,37 +239,33 @@ async def open_store(
     sync, moved = arguments.flag("sync", sync), checked_moves(moved)
     if objects is not None and not hasattr(objects, "captured"):
         raise arguments.wrong_type("objects", "the table of `quorate.store.syncobj`", objects)
+    if not (on_failure is None or callable(on_failure)):
+        raise arguments.wrong_type("on_failure", "a function", on_failure)
     protection = Protection.of_member(secret, peer_secret, tls)
     protection.accept_also(alternate_secret, alternate_peer_secret)
     if tls is not None and not tls.trusted_ca_file and {*peers} - {address}:
         raise Misconfigured("members with TLS verify each other: give trusted_ca_file")
     await ensure_bootstrapped(directory, address, peers, protection, where)
-    peer_tls = protection if tls else None
-    host = RaftHost(
-        directory,
-        listen=where,
-        secret=protection.peer_secret,
-        sync=sync,
-        tls=peer_tls,
-        alternate_secret=protection.alternate_peer_secret,
-    )
-    others = StorePeers(host.fs, host, address, moved)
-    opened = _Opened(host, others, limits, protection, objects, is_loopback(where[0]))
 
-    async def begin(nursery: trio.Nursery) -> None:
-        await nursery.start(host.run)
-        nursery.start_soon(opened.until_offline)
-        nursery.start_soon(protection.follow_files)
-        nursery.start_soon(others.until_removed, opened.member, opened.connections)
+    def prepare() -> _Opened:
+        host = RaftHost(
+            directory,
+            listen=where,
+            secret=protection.peer_secret,
+            sync=sync,
+            tls=protection if tls else None,
+            alternate_secret=protection.alternate_peer_secret,
+        )
+        others = StorePeers(host.fs, host, address, moved)
+        return _Opened(host, others, limits, protection, objects, is_loopback(where[0]))
 
-    store: LocalStore | None = None
-    async with background(begin, lambda error: store.fail(error) if store else None) as nursery:
-        store = LocalStore(opened.member, opened.member.reactor, nursery, timeout, host, protection)
+    # A recovery would apply the log for a second time to the program's own objects.
+    supervisor = _Supervisor(prepare, peers, where, protection, timeout, may_reopen=objects is None)
+    async with background(lambda nursery: nursery.start(supervisor.run, nursery), supervisor.fail):
+        store = supervisor.store
+        assert store is not None
+        store._on_failure = on_failure
         try:
-            await others.check_address(peers, opened.connections, store._write)
-            others.warn_of_non_members(peers)
-            nursery.start_soon(others.warn_if_moved, opened.member)
-            nursery.start_soon(others.record_move, opened.member, store._write)
             yield store
         finally:
             store.end()

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import TypedDict
 
+from metadata.store.errors import Closed
 from metadata.store.member import StoreLimits
 from metadata.store.state.machine import ReplicatedObjects
 from metadata.store.tls import Tls
@@ -25,6 +26,7 @@ class OpenOptions(TypedDict, total=False):
     moved: Mapping[str, str] | None
     alternate_secret: str
     alternate_peer_secret: str
+    on_failure: Callable[[Closed], object] | None
 
 
 class ConnectOptions(TypedDict, total=False):

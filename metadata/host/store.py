@@ -389,12 +389,13 @@ class Store(AuthMethods):
         check_removal(members, gone)
         await self._write(RemoveMember(gone.node, replace))
         deadline = trio.current_time() + self._timeout_s
-        while any(member.node == gone.node for member in await self.members()):
-            if trio.current_time() > deadline:
-                raise OutcomeUnknown(
-                    f"the removal of {address} has begun, but it is still a voter: keep it running"
-                )
-            await trio.sleep(VOTE_CHECK_S)
+        try:
+            while any(member.node == gone.node for member in await self.members()):
+                if trio.current_time() > deadline:
+                    raise Unavailable("it is still a voter: keep it running")
+                await trio.sleep(VOTE_CHECK_S)
+        except Unavailable as error:
+            raise OutcomeUnknown(f"the removal of {address} has begun, but {error}") from None
 
     # --- for subclasses
 

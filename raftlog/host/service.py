@@ -346,11 +346,12 @@ class RaftHost:
         process should then exit. Every vote and acknowledgement that the node has sent is on its
         disk.
         """
-        with (
-            keep_from_children(DirectoryLock(self._fs.root)),
-            await self._bind() as listener,
-            closing(self._reserve),
-        ):
+        with keep_from_children(DirectoryLock(self._fs.root)):
+            await self._run_locked(task_status=task_status)
+
+    async def _run_locked(self, *, task_status: trio.TaskStatus[None]) -> None:
+        """Like `run`, for a caller that holds the directory's lock."""
+        with await self._bind() as listener, closing(self._reserve):
             self._reserve.refill()
             reactor = TrioReactor()
             self.mesh = self._make_mesh(reactor, listener)

@@ -1,0 +1,83 @@
+"""Decides whether a member that has stopped may open again, and waits for disk space."""
+
+from __future__ import annotations
+
+import os
+from typing import Final
+
+import trio
+
+from metadata.host.client_connections import (
+    STRANGERS_MAX,
+    StoreConnections,
+    StoreGuests,
+    serve_guests,
+)
+from metadata.host.protection import Protection
+from metadata.rpc import Rpc
+from raftlog.boundary import Boundary
+from raftlog.disk.access import DISK_FULL
+from raftlog.disk.fs import OsFileSystem
+from raftlog.disk.properties import LOCK_NAME, DirectoryLock
+from raftlog.errors import DiskFailed
+from raftlog.host.limited_log import Complaints
+from raftlog.host.peer_listener import listen
+from raftlog.host.reactor import TrioReactor
+from raftlog.types import ReplicaId
+from raftlog.volumes import usable_bytes
+
+CHECK_S: Final = 0.25
+PAUSE_MAX_S: Final = 10.0
+"""The pause between attempts to open grows up to this. Attempts can fail although there is free
+space: a quota may hide the limit, and only the recovery finds out how much it needs."""
+FREE_BYTES_MIN: Final = 4 * 1024 * 1024
+
+
+def lack_of_space(error: BaseException | None, fs: OsFileSystem) -> str:
+    """Return the reason for callers if only a write without space has stopped a member, or "".
+
+    A sync can lack space too, also on another thread after the write has failed. The kernel may
+    then have dropped data, so the member must end.
+    """
+    if fs.opened.has_failed_sync:
+        return ""
+    if isinstance(error, ExceptionGroup):
+        reasons = [lack_of_space(each, fs) for each in error.exceptions]
+        return reasons[0] if all(reasons) else ""
+    if isinstance(error, DiskFailed):
+        return lack_of_space(error.__cause__, fs)
+    if isinstance(error, OSError) and error.errno in DISK_FULL:
+        return f"the member's disk is full, and it waits for space: {error.strerror}"
+    return ""
+
+
+async def wait_for_space(fs: OsFileSystem, lock: DirectoryLock, pause_s: float) -> None:
+    """Wait for `pause_s`, and until the disk has space. Raises DiskFailed if the directory goes."""
+    earliest = trio.current_time() + pause_s
+    while True:
+        await trio.sleep(CHECK_S)
+        locked = os.fstat(lock.fileno())
+        if not (fs.exists(LOCK_NAME) and os.path.samestat(locked, os.stat(fs.root / LOCK_NAME))):
+            raise DiskFailed(f"the files in {fs.root} were deleted, moved or replaced")
+        if trio.current_time() >= earliest and usable_bytes(fs, "wal") >= FREE_BYTES_MIN:
+            return
+
+
+async def refuse_clients(address: tuple[str, int], protection: Protection, reason: str) -> None:
+    """Keep the member's port until cancelled, and give `reason` to each client that connects."""
+    reactor = TrioReactor()
+    connections = StoreConnections(reactor.run_pass, protection)
+    connections.rpc = Rpc(reactor, ReplicaId(0, b""), connections.send)
+    guests = StoreGuests(
+        connections,
+        cluster_id="",  # With this, clients of earlier releases also try another member.
+        ended=lambda number: None,
+        complaints=Complaints(reactor),
+        begun=lambda number, guest: connections.close(number),
+        boundary=Boundary(reactor.now_us),
+    )
+    guests.refusal = reason
+    with await listen(*address) as listener:
+        async with trio.open_nursery() as nursery:
+            await nursery.start(reactor.run)
+            await serve_guests(listener, guests, STRANGERS_MAX)

@@ -1,0 +1,202 @@
+"""A member opens again after a write without space, and after nothing else."""
+
+from __future__ import annotations
+
+import errno
+import gc
+import itertools
+import math
+import os
+import shutil
+import urllib.request
+from contextlib import suppress
+
+import pytest
+
+from metadata import blocking
+from metadata.host import full_disk
+from metadata.store.errors import Closed, LeaseLost, OutcomeUnknown, Unavailable
+from metadata.store.state.keyspace import Keyspace
+from raftlog import free_ports, system
+from raftlog.disk import fs
+from raftlog.errors import Misconfigured
+from tests.live.waiting import wait_for
+
+PATIENCE_S = 60
+
+
+class Disk:
+    """Fails all writes after the next `writes_left`, as a quota does that `statvfs` hides."""
+
+    def __init__(self):
+        self.writes_left = math.inf
+        self.code = errno.ENOSPC
+        self.failures = 0
+
+    def fail(self, *arguments, **options):
+        self.failures += 1
+        raise OSError(self.code, os.strerror(self.code))
+
+    def write(self, *arguments):
+        self.writes_left -= 1
+        if self.writes_left < 0:
+            self.fail()
+        return system.write_at(*arguments)
+
+
+@pytest.fixture
+def disk(monkeypatch):
+    disk = Disk()
+    monkeypatch.setattr(fs, "write_at", disk.write)
+    monkeypatch.setattr(full_disk, "CHECK_S", 0.01)
+    monkeypatch.setattr(full_disk, "PAUSE_MAX_S", 0.02)
+    return disk
+
+
+@pytest.fixture
+def address():
+    return f"127.0.0.1:{free_ports.pick(1)[0]}"
+
+
+@pytest.fixture
+def failures():
+    return []
+
+
+@pytest.fixture
+def store(tmp_path, address, disk, failures):
+    with blocking.open(tmp_path / "data", address, on_failure=failures.append) as opened:
+        opened.put("first", "1")
+        yield opened
+
+
+def fill(store, disk):
+    disk.writes_left = 0
+    with pytest.raises((OutcomeUnknown, Unavailable), match="disk is full"):
+        store.put("refused", "1")
+
+
+def free(store, disk):
+    def serves():
+        with suppress(Unavailable):
+            return store.get("first")
+
+    disk.writes_left = math.inf
+    wait_for(serves, PATIENCE_S, "the member to open again")
+
+
+def test_callers_learn_the_reason_and_the_directory_stays_locked(
+    store, disk, address, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(full_disk, "FREE_BYTES_MIN", math.inf)
+    disk.code = errno.EDQUOT
+    with blocking.connect(address, timeout=0.5) as client:
+
+        def client_is_told():
+            with pytest.raises(Unavailable) as raised:
+                client.get("first")
+            return "raise the quota" in str(raised.value)
+
+        fill(store, disk)
+        stale_read = lambda: store.get("first", max_age=math.inf)  # noqa: E731
+        for call in (store.status, stale_read, lambda: store.put("a", "1")):
+            with pytest.raises(Unavailable, match="raise the quota"):
+                call()
+        wait_for(client_is_told, PATIENCE_S, "the reason")
+        with pytest.raises(Misconfigured, match="in use by process"):
+            blocking.open(tmp_path / "data", address)
+        monkeypatch.setattr(full_disk, "FREE_BYTES_MIN", 0)
+        free(client, disk)
+
+
+def test_whichever_write_fails_the_answers_are_true_and_a_watch_has_no_gap(store, disk, failures):
+    keys, stored, refused = (b"k%04d" % number for number in itertools.count()), set(), set()
+    with store.watch(prefix="k", timeout=PATIENCE_S) as events, store.view("k") as view:
+        for disk.writes_left in range(7):
+            try:
+                while True:
+                    store.put(key := next(keys), "1")
+                    stored.add(key)
+            except Unavailable:
+                refused.add(key)
+            except OutcomeUnknown:
+                pass
+            free(store, disk)
+        store.put("k last", "1")
+        found = sorted(store.range(prefix="k"), key=lambda each: each.key == b"k last")
+        names = [each.key for each in found]
+        assert [next(events).key for _ in names] == names
+        wait_for(lambda: set(view) == set(names), PATIENCE_S, "the view")
+    assert stored <= set(names) and not refused & set(names)
+    assert len(names) > len(stored) + 1, "some writes were stored without an answer"
+    assert not failures
+
+
+def test_recoveries_without_space_leave_neither_files_nor_keys_behind(store, disk, tmp_path):
+    def copies():
+        everything = gc.get_objects()
+        return sum(type(x) is Keyspace and bool(x.get(bytes(tmp_path))) for x in everything)
+
+    store.put(bytes(tmp_path), "1")
+    before = len(os.listdir("/dev/fd"))
+    fill(store, disk)
+    for disk.writes_left in range(8):
+        wait_for(lambda: disk.writes_left < 0, PATIENCE_S, "another recovery")
+    free(store, disk)
+    assert len(os.listdir("/dev/fd")) < before + 5
+    assert copies() == 1
+
+
+def test_a_holder_loses_its_lock_when_its_lease_runs_out(store, disk):
+    with store.lock("long", ttl=600) as long:
+        with pytest.raises(LeaseLost), store.lock("short", ttl=2) as short:
+            fill(store, disk)
+            wait_for(lambda: not short.is_held, PATIENCE_S, "the lease to run out")
+            short.check()
+        free(store, disk)
+        with store.lock("short", wait=PATIENCE_S) as again:
+            assert again.token > short.token
+        long.check()
+        assert store.leader("long").key == long.key
+
+
+def test_the_ports_come_back(store, disk):
+    urls = store.serve_etcd(0), store.serve_metrics("127.0.0.1:0")
+    fill(store, disk)
+    free(store, disk)
+    for url in urls:
+        with urllib.request.urlopen(f"{url}/health", timeout=PATIENCE_S) as response:
+            assert response.status == 200
+
+
+@pytest.mark.parametrize("is_mutant", [False, True])
+def test_a_sync_without_space_ends_the_member(store, disk, failures, monkeypatch, is_mutant):
+    monkeypatch.setattr(fs.OpenFiles if is_mutant else system, "sync", disk.fail)
+    with pytest.raises((OutcomeUnknown, Unavailable) if is_mutant else Closed, match="No space"):
+        store.put("a", "1")
+    store.close()
+    assert len(failures) == (0 if is_mutant else 1)
+
+
+def test_another_failed_write_ends_the_member(store, disk):
+    disk.code, disk.writes_left = errno.EIO, 0
+    with pytest.raises(Closed, match="Input/output error"):
+        store.put("a", "1")
+
+
+def test_a_member_that_waits_can_be_closed_for_good(store, disk, address, tmp_path, failures):
+    fill(store, disk)
+    store.close()
+    disk.writes_left = math.inf
+    with blocking.open(tmp_path / "data", address) as successor:
+        assert successor.get("first")
+    with pytest.raises(Closed):
+        store.get("first")
+    assert not failures
+
+
+def test_a_member_that_waits_ends_with_its_directory(store, disk, tmp_path, failures, monkeypatch):
+    monkeypatch.setattr(full_disk, "FREE_BYTES_MIN", math.inf)
+    fill(store, disk)
+    shutil.rmtree(tmp_path / "data")
+    assert "were deleted" in str(wait_for(lambda: failures, PATIENCE_S, "the end")[0])
