@@ -9,7 +9,7 @@ from __future__ import annotations
 import errno
 import os
 import shutil
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -212,8 +212,8 @@ class OsFileSystem:
         _make_directory(str(self.root))
         self._prefix = f"{self.root}/"  # joining Paths takes 50 times as long
         self.opened = OpenFiles()
-        self.other_files: Callable[[], Iterable[str]] = tuple
-        """Lists the files that another process writes, for `Preallocation`."""
+        self.has_other_writer = False
+        """Whether another process writes here too, so that `volume` must look for its files."""
         self._preallocation: dict[int, Preallocation | None] = {}
         """For each device that `volume` has measured; None unless it has XFS."""
 
@@ -312,10 +312,10 @@ class OsFileSystem:
         try:
             device = os.stat(self._resolve(path)).st_dev
             if device not in self._preallocation:
-                is_xfs = reclaims_preallocation(device)
-                self._preallocation[device] = (
-                    Preallocation(device, self.other_files) if is_xfs else None
+                found = Preallocation(
+                    str(self.root), device, has_other_writer=self.has_other_writer
                 )
+                self._preallocation[device] = found if reclaims_preallocation(device) else None
             measure = partial(_measure, self._resolve(path), device)
             preallocation = self._preallocation[device]
             return measure() if preallocation is None else preallocation.corrected(measure)

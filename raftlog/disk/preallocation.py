@@ -10,7 +10,9 @@ from __future__ import annotations
 import os
 import threading
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
+from contextlib import suppress
+from glob import escape, iglob
 from typing import Final
 
 from raftlog.volumes import Volume
@@ -25,10 +27,11 @@ INODE_BYTES_MAX: Final = 2048
 class Preallocation:
     """The space behind the ends of a data directory's files on one XFS volume, for any thread."""
 
-    def __init__(self, device: int, other_files: Callable[[], Iterable[str]]) -> None:
-        """`other_files` lists the paths that another process may be writing."""
+    def __init__(self, root: str, device: int, *, has_other_writer: bool) -> None:
+        self._root = escape(root)
         self._device = device
-        self._other_files = other_files
+        self._has_other_writer = has_other_writer
+        self._is_first = True
         self._lock = threading.Lock()
         self._used: set[str] = set()
         """The files that were opened or written since the last count."""
@@ -51,6 +54,8 @@ class Preallocation:
         written or freed meanwhile may have come out of the preallocated space, and is subtracted.
         """
         volume = measure()
+        # What an earlier or another process has written is only found by listing the directory.
+        lists_files, self._is_first = self._is_first or self._has_other_writer, False
         total = volume.total_bytes
         if volume.free_bytes > max(total // 4, min(total // 2, AMPLE_BYTES)):
             return volume
@@ -59,7 +64,7 @@ class Preallocation:
                 self._changed_bytes(volume) > max(self._counted_bytes, volume.free_bytes) // 8
             )
             if has_changed or time.monotonic() >= self._valid_until:
-                self._count(volume.free_bytes)
+                self._count(volume.free_bytes, lists_files)
                 volume = measure()
             extra = max(0, self._counted_bytes - self._changed_bytes(volume))
         # XFS makes inodes from free blocks, so it reports few of them when it has few blocks.
@@ -74,30 +79,29 @@ class Preallocation:
     def _changed_bytes(self, volume: Volume) -> int:
         return self._written_bytes + abs(volume.free_bytes - self._free_at_count)
 
-    def _count(self, free_bytes: int) -> None:
+    def _count(self, free_bytes: int, lists_files: bool) -> None:
         self._free_at_count, self._written_bytes = free_bytes, 0
         used, self._used = self._used, set()
-        paths = self._preallocated.union(used, self._other_files())
-        sizes = {path: size for path in paths if (size := self._reclaimable_bytes(path))}
-        self._preallocated, self._counted_bytes = set(sizes), sum(sizes.values())
+        paths = self._preallocated | used
+        if lists_files:
+            paths.update(iglob(f"{self._root}/*/*"), iglob(f"{self._root}/*/*/*"))
+        known, self._preallocated = self._preallocated, set()
+        by_inode = {}
+        for path in paths:
+            with suppress(OSError):  # It was deleted, for example.
+                file = os.stat(path)
+                if path not in known and self._bytes_behind_end(file):
+                    # XFS does not take back what it preallocated before a power cut, so that must
+                    # not count. The file's first close frees it.
+                    os.close(os.open(path, os.O_RDWR | os.O_CLOEXEC))
+                    file = os.stat(path)
+                if size := self._bytes_behind_end(file):
+                    by_inode[file.st_ino] = size
+                    self._preallocated.add(path)
+        self._counted_bytes = sum(by_inode.values())
         self._valid_until = time.monotonic() + COUNT_VALID_S
 
-    def _reclaimable_bytes(self, path: str) -> int:
-        try:
-            size = self._bytes_behind_end(path)
-            if size and path not in self._preallocated:
-                # XFS does not take back what it preallocated before a power cut, so that must not
-                # count. The file's first close frees it.
-                os.close(os.open(path, os.O_RDWR | os.O_CLOEXEC))
-                size = self._bytes_behind_end(path)
-        except OSError:
-            return 0  # It was deleted, for example.
-        return size
-
-    def _bytes_behind_end(self, path: str) -> int:
-        file = os.stat(path)
-        if file.st_dev != self._device:
-            return 0
+    def _bytes_behind_end(self, file: os.stat_result) -> int:
         # The last block is partly empty, and the list of extents takes up to 16 bytes per 4 KiB.
         needed = file.st_size + file.st_blksize + file.st_size // 256
-        return max(0, file.st_blocks * 512 - needed)
+        return max(0, file.st_blocks * 512 - needed) if file.st_dev == self._device else 0

@@ -43,7 +43,7 @@ from typing import Final, NamedTuple
 
 from raftlog.addresses import join
 from raftlog.disk.access import explain
-from raftlog.disk.fs import replace_file
+from raftlog.disk.fs import OsFileSystem, replace_file
 from raftlog.disk.known_peers import FORMATTING_BYTES
 from raftlog.errors import Misconfigured
 from raftlog.seams import FileSystem
@@ -378,6 +378,8 @@ class DirectoryLock:
                 "each node a directory of its own"
             ) from None
         try:
+            # After a power cut, XFS may have no free block until its space has been measured.
+            OsFileSystem(self._path.parent).free_bytes()
             os.ftruncate(fd, 0)
             os.pwrite(fd, f"{os.getpid()}\n".encode(), 0)
         except OSError as error:

@@ -15,8 +15,6 @@ import sys
 import threading
 import time
 import traceback
-from functools import partial
-from glob import escape, iglob
 from queue import SimpleQueue
 
 from partitions.storage.compaction.compact import attempt
@@ -59,8 +57,7 @@ def _work(directory: str, sync: bool, jobs: SimpleQueue[CompactionJob]) -> None:
         job = jobs.get()
         try:
             fs = OsFileSystem(directory, sync=sync)
-            partitions = os.path.join(directory, os.path.dirname(job.directory))
-            fs.other_files = partial(iglob, f"{escape(partitions)}/*/*")
+            fs.has_other_writer = True
             result = attempt(fs, job, time.sleep)
         except OSError as error:
             result = CompactionFailure(str(error), False)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+from types import SimpleNamespace
 
 import pytest
 
@@ -41,3 +42,24 @@ def test_a_link_to_a_missing_mount(tmp_path):
     (tmp_path / "wal").symlink_to(tmp_path / "disk" / "wal")
     with pytest.raises(OSError, match=f"mounted.*{tmp_path}/wal"):
         OsFileSystem(tmp_path).mkdir("wal")
+
+
+@pytest.mark.parametrize(
+    ("code", "blocks", "inodes", "text"),
+    [
+        (errno.EDQUOT, 1 << 20, 50, "the way out is to raise the quota"),
+        (errno.ENOSPC, 1 << 20, 50, "a quota may be used up"),
+        (errno.ENOSPC, 1 << 20, 0, "no free inodes"),
+        (errno.ENOSPC, 0, 50, "No space left on device$"),
+    ],
+)
+def test_a_failed_write_names_what_ran_out(code, blocks, inodes, text, tmp_path, monkeypatch):
+    def fail(*arguments):
+        raise OSError(code, os.strerror(code))
+
+    usage = {"f_blocks": 1 << 20, "f_frsize": 4096, "f_files": 90, "f_favail": inodes}
+    monkeypatch.setattr(os, "statvfs", lambda path: SimpleNamespace(f_bavail=blocks, **usage))
+    monkeypatch.setattr(os, "pwrite", fail)
+    for _ in range(2):  # The first attempt must not keep the lock.
+        with pytest.raises(OSError, match=text):
+            DirectoryLock(tmp_path).acquire()
