@@ -5,7 +5,7 @@ import pytest
 from tests.live.cluster import ROOT
 from tests.metadata.store import etcd
 from tests.pages.cluster import DESK
-from tests.pages.reader import reading
+from tests.pages.reader import block_of, reading
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 
@@ -81,7 +81,20 @@ def test_raftlog(desk):
 
 def test_servers(desk):
     with reading("embed/servers.md", desk) as page:
-        page.start("gunicorn --bind")
+        servers = page.start("gunicorn --bind")
+        desk.save("service.py", block_of("embed/service.md", "async def lifespan").text)
+        servers += page.start("python main.py")
+    desk.run("rm -r gunicorn-store uvicorn-store")
+    for server in servers:
+        assert server.wait() == 1 and "were deleted" in server.output.splitlines()[-1]
+
+
+def test_a_service_ends_with_its_own_member(desk):
+    service = block_of("embed/service.md", "async def lifespan").text
+    desk.save("service.py", service.replace("aio.connect(", 'aio.open("data", '))
+    server = desk.start("STORE=127.0.0.1:7001 uvicorn service:app")
+    desk.run("curl -s --retry 60 --retry-delay 1 --retry-connrefused 127.0.0.1:8000; rm -r data")
+    assert server.wait() == 1 and "were deleted" in server.output
 
 
 @pytest.mark.guard

@@ -58,6 +58,7 @@ WRONG: dict[str, tuple[Any, ...]] = {
     **dict.fromkeys(("file", "directory"), NO_PATH),
 }
 OF_OPTIONS = {
+    "on_failure": ["exit", 1],
     **WRONG,
     "peers": (*NO_LIST, ["x"], ["[127.0.0..1]:1"]),
     "timeout": (*NO_SECONDS, None, 0, -1, math.inf),
