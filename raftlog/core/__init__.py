@@ -23,7 +23,8 @@ Read `raftlog.ready` first, for the host's loop, and then the modules in this or
     log          the log's positions, and its tail in memory
     election     pre-votes and votes
     replication  the leader's side of replication, and the commit rule
-    progress     what the leader knows about one follower
+    progress     what the leader knows about one follower; `loss_detection` finds lost probes
+    send_budget  what may be sent on a full link, and who waits for it
     following    the follower's side of replication
     heartbeats   heartbeats, check-quorum and hibernation
     reads        linearizable reads

@@ -110,13 +110,14 @@ def caught_up(replica: RaftReplica, progress: Progress) -> bool:
     last turn sent all there was, or a move would not end before the writes do.
     """
     leader, lag = replica.state, replica.log.commit - progress.match
+    only_newest_wait = progress.backlog.is_queued and progress.backlog.sent_all
     fits = lag * replica.entry_bytes <= replica.timing.max_inflight_bytes
     return (
         type(leader) is RaftLeader
         and progress.match >= leader.first_index
         and progress.state is ProgressState.REPLICATE
         and lag <= replica.timing.max_inflight_messages
-        and (progress.next > replica.log.commit or (progress.queued and progress.sent_all and fits))
+        and (progress.next > replica.log.commit or (only_newest_wait and fits))
         and not heartbeats.silent(replica, progress)
     )
 

@@ -164,7 +164,7 @@ def _is_flowing(replica: RaftReplica, progress: Progress) -> bool:
 
     Nor does a covered follower need one while the group waits for a full link.
     """
-    return (progress.queued and progress.covered) or (
+    return (progress.backlog.is_queued and progress.covered) or (
         progress.delegated
         and progress.state is ProgressState.REPLICATE
         and replica.now_us - progress.progress_us < replica.timing.heartbeat_us

@@ -27,13 +27,11 @@ next=11, and pipelining begins.
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import Final
 
+from raftlog.core.loss_detection import LossDetector
+from raftlog.core.send_budget import SendBacklog
 from raftlog.core.timing import Timing
 from raftlog.types import ReplicaId, SnapshotMeta
-
-CHECK_DELAY_MAX_US: Final = 2_000_000
-"""The longest that late replies to earlier checks can put off the next one."""
 
 
 class ProgressState(IntEnum):
@@ -45,24 +43,44 @@ class ProgressState(IntEnum):
     SNAPSHOT = 2
 
 
+class SnapshotProgress:
+    """How far the transfer of a snapshot to one follower has got."""
+
+    __slots__ = ("asked_us", "cursor", "in_flight", "index")
+
+    def __init__(self) -> None:
+        self.index = 0
+        """The snapshot's last index; 0 until the first chunk has been read."""
+        self.cursor = 0
+        """The byte position of the chunk that the follower expects."""
+        self.in_flight: SnapshotMeta | None = None
+        """The snapshot of the chunk in flight; None while the next chunk has not been sent."""
+        self.asked_us = 0
+        """When the leader last sent a chunk, or requested one from the disk."""
+
+
 class Progress:
     """A leader keeps one Progress for each member of its Raft group, for the length of one term.
 
-    For a follower, `match` < `next`, and `match` never falls. Only `match` counts towards a commit;
-    `next` is a guess that a rejection corrects.
+    Only `match` counts towards a commit, and it never falls; `next` is a guess that a rejection
+    corrects. `raftlog.core.invariants` checks for each follower:
+
+    - `match` < `next` <= the leader's last index + 1.
+    - Appends are in flight only in REPLICATE. They end above `match`, and the last at `next` - 1.
+    - `inflight_bytes` is 0 while no append is in flight.
+    - A probe is unanswered only in PROBE.
     """
 
     __slots__ = (
         "absent",
-        "asked_us",
+        "backlog",
+        "chunks",
+        "loss",
         "beat_us",
         "beats",
         "caught_up_us",
-        "check_from_us",
-        "checked_us",
         "covered",
         "delegated",
-        "has_read",
         "heard_us",
         "inflight",
         "inflight_bytes",
@@ -71,16 +89,9 @@ class Progress:
         "next",
         "paused",
         "probe_end",
-        "probe_sent",
         "progress_us",
-        "queued",
         "read_round",
         "replica",
-        "sent_all",
-        "sent_bytes",
-        "snapshot_cursor",
-        "snapshot_index",
-        "snapshot_sent",
         "state",
         "target",
         "target_us",
@@ -97,24 +108,11 @@ class Progress:
         """The next append starts at this index. In REPLICATE, the entries between `match` and
         `next` are in flight. In PROBE, sending does not advance it."""
         self.state = ProgressState.PROBE
-        self.probe_sent = False
-        """True while the leader waits for the reply to a probe (a single append that looks for the
-        index where the follower's log matches), and so may send no second one."""
         self.probe_end = 0
-        """The last index of the unanswered probe; 0 if there is none."""
-        self.checked_us = -1
-        """When the wait for a reply began, once the leader has checked on it with an empty message;
-        otherwise -1. Only after a check can a reply show that a probe or a chunk is lost."""
-        self.check_from_us = 0
-        """When the replies to the checks of earlier data should all have arrived."""
-        self.queued = False
-        """True while the group waits for the send budget of the follower's node."""
-        self.sent_all = False
-        """True if the last append had all entries that were committed when it was sent."""
-        self.sent_bytes = -1
-        """How many of the leader's `appended_bytes` were sent; -1 until that has once been all."""
-        self.has_read = False
-        """True from the end of a disk read until the leader tries to send what was read."""
+        """The last index of the unanswered probe; 0 if there is none, so that one may be sent."""
+        self.loss = LossDetector()
+        self.backlog = SendBacklog()
+        self.chunks = SnapshotProgress()
         self.paused = False
         """True while the follower's next entries are being read from the leader's disk."""
         self.inflight: list[tuple[int, int]] = []
@@ -156,17 +154,6 @@ class Progress:
         may have restarted."""
         self.read_round = 0
         """The follower has confirmed this leadership in all ReadIndex rounds up to this number."""
-        self.snapshot_index = 0
-        """While the follower is being sent a snapshot, this is the snapshot's last index. It is 0
-        until the first chunk has been read."""
-        self.snapshot_cursor = 0
-        """While the follower is being sent a snapshot, it expects the chunk that starts at this
-        byte position."""
-        self.snapshot_sent: SnapshotMeta | None = None
-        """The snapshot of the chunk in flight; None while the next chunk has not been sent."""
-        self.asked_us = 0
-        """At this time the leader last sent the follower a snapshot chunk, or requested one from
-        the disk for it."""
 
     def may_send(self, timing: Timing) -> bool:
         """Return whether flow control allows another append with entries to this follower."""
@@ -175,36 +162,20 @@ class Progress:
                 len(self.inflight) < timing.max_inflight_messages
                 and self.inflight_bytes < timing.max_inflight_bytes
             )
-        return self.state is ProgressState.PROBE and not self.probe_sent
+        return self.state is ProgressState.PROBE and not self.probe_end
 
     def sent(self, last_index: int, size: int, now_us: int) -> None:
         """Record that an append with `size` bytes of payload, ending at `last_index`, was sent."""
         if self.state is ProgressState.PROBE:
-            self.probe_sent = True
             self.probe_end = last_index
             self.progress_us = now_us
-            self.restart_checks(now_us)
+            self.loss.data_sent(now_us)
             return
         if not self.inflight:
             self.progress_us = now_us
         self.next = last_index + 1
         self.inflight.append((last_index, size))
         self.inflight_bytes += size
-
-    def checked(self, since_us: int) -> None:
-        """Record that an empty message asks for the reply that is awaited since `since_us`."""
-        if self.checked_us < 0:
-            self.checked_us = since_us
-
-    def restart_checks(self, now_us: int) -> None:
-        """Keep replies to earlier checks from counting for the probe or chunk that is sent now.
-
-        Replies do not say which check they answer. But they trail the first one by at most as long
-        as that one took, so the next check waits for that long.
-        """
-        if self.checked_us >= 0:
-            self.check_from_us = now_us + min(now_us - self.checked_us, CHECK_DELAY_MAX_US)
-        self.checked_us = -1
 
     def acked(self, index: int, commit: int, now_us: int) -> bool:
         """Record the follower's ack of `index`, and return whether it raised `match`.
@@ -218,7 +189,8 @@ class Progress:
         news = index > self.match
         if news:
             self.match = index
-            self.checked_us, self.check_from_us = -1, 0
+            if self.loss.has_checked or self.loss.next_check_us:
+                self.loss.reset()
             self.progress_us = now_us
             if self.next <= index:
                 self.next = index + 1
@@ -241,10 +213,9 @@ class Progress:
         """Switch this follower to receiving a snapshot instead of appends. Which snapshot it gets
         is decided later, when the first chunk is read from the disk."""
         self._enter(ProgressState.SNAPSHOT, self.next)
-        self.snapshot_index = 0
-        self.snapshot_cursor = 0
-        self.snapshot_sent = None
-        self.checked_us, self.check_from_us = -1, 0
+        self.chunks.index = self.chunks.cursor = 0
+        self.chunks.in_flight = None
+        self.loss.reset()
 
     def settled(self, last_index: int, commit: int) -> bool:
         """Return whether the follower has acknowledged the leader's whole log, which ends at
@@ -263,8 +234,9 @@ class Progress:
     def _enter(self, state: ProgressState, next_index: int) -> None:
         self.state = state
         self.next = next_index
-        self.probe_sent = self.paused = False
+        self.paused = False
         self.probe_end = self.target = 0
-        self.caught_up_us = self.target_us = self.sent_bytes = -1
+        self.caught_up_us = self.target_us = -1
+        self.backlog.forget_size()
         self.inflight.clear()
         self.inflight_bytes = 0

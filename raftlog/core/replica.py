@@ -211,14 +211,22 @@ class RaftReplica:
         elif len(self.held) < MAX_HELD_MESSAGES:
             self.held.append((to, message))
 
-    def link_admits(self, progress: Progress, size: int = 0) -> bool:
+    def reserve_or_queue(self, progress: Progress, size: int = 0) -> bool:
         """Take `size` bytes of the follower's send budget, or wait for a turn and return False."""
         budget = self.budgets.get(progress.replica.node)
         if budget is not None:
-            if not budget.admits(self.group, progress, size):
+            if not budget.reserve(progress.backlog):
+                budget.queue(self.group, progress.replica, progress.backlog, size)
                 return False
             budget.used_bytes += size
         return True
+
+    def catch_up_index(self, leader: RaftLeader) -> int:
+        """Return the index up to which a follower needs entries to have all that are committed.
+
+        A new leader's commit index may lag: any entry before its no-op may be committed.
+        """
+        return self.log.commit if self.log.commit >= leader.first_index else leader.first_index - 1
 
     def release_held(self) -> None:
         """Queue for sending the messages that had to wait until the current term and vote were

@@ -130,12 +130,10 @@ def _feed(
         if limit is not None and not limit.allows(replica.now_us, progress):
             break  # until the next heartbeat
         budget = replica.budgets.get(progress.replica.node)
-        expected = (
-            replica.appended_bytes - progress.sent_bytes
-            if progress.sent_bytes >= 0
-            else (log.last_index + 1 - progress.next) * replica.entry_bytes
-        )
-        if budget is not None and not budget.admits(replica.group, progress, expected):
+        if budget is not None and not budget.reserve(progress.backlog):
+            estimate = (log.last_index + 1 - progress.next) * replica.entry_bytes
+            unsent = progress.backlog.size(replica.appended_bytes, estimate)
+            budget.queue(replica.group, progress.replica, progress.backlog, unsent)
             break
         item = built.get(progress.next) or _build(replica, progress)
         if item is None:
@@ -145,11 +143,10 @@ def _feed(
         last = request.prev_index + len(request.entries)
         replica.send(progress.replica, request)
         progress.sent(last, size, replica.now_us)
-        progress.sent_bytes += size if progress.sent_bytes >= 0 else 0
-        progress.sent_all = last >= log.commit
+        progress.backlog.sent(size, reaches_commit=last >= log.commit)
         if budget is not None:
             budget.used_bytes += size
-        if progress.match >= max(log.commit, leader.first_index - 1):
+        if progress.match >= replica.catch_up_index(leader):
             progress.caught_up_us = replica.now_us
         if limit is not None:
             limit.take(replica.now_us, size, progress)
@@ -163,7 +160,8 @@ def _feed(
 def resume(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
     """Continue to replicate to a follower, now that the entries or the snapshot chunk that it needs
     have been read from the disk."""
-    progress.paused, progress.has_read = False, True
+    progress.paused = False
+    progress.backlog.read_ended()
     if progress.state is ProgressState.SNAPSHOT:
         snapshots.ask(replica, progress)
     else:
@@ -172,14 +170,15 @@ def resume(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None
 
 def take_turn(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
     """Send a follower the message that has waited for the link."""
-    progress.queued = False
+    progress.backlog.begin_turn()
     if progress.state is ProgressState.SNAPSHOT:
         snapshots.ask(replica, progress)
-        return
-    before = progress.next
-    _feed(replica, leader, progress, {})
-    if progress.next == before:
-        _check_overdue(replica, leader, progress)
+    else:
+        before = progress.next
+        _feed(replica, leader, progress, {})
+        if progress.next == before:
+            _check_overdue(replica, leader, progress)
+    progress.backlog.end_turn()
 
 
 def _build(replica: RaftReplica, progress: Progress) -> tuple[AppendRequest, int] | None:
@@ -218,14 +217,13 @@ def on_append_reply(
     log = replica.log
     if reply.index > log.last_index:
         raise PeerFault(f"ack of index {reply.index}, but the log ends at {log.last_index}")
-    # A new leader's commit index may lag: any entry before its no-op may be committed.
-    news = progress.acked(reply.index, max(log.commit, leader.first_index - 1), replica.now_us)
+    news = progress.acked(reply.index, replica.catch_up_index(leader), replica.now_us)
     if progress.state is not ProgressState.REPLICATE and _logs_meet(progress, reply, log):
         progress.replicate()
     if progress.next <= log.last_index:
         leader.send_due = True
     else:
-        progress.sent_bytes = replica.appended_bytes
+        progress.backlog.emptied(replica.appended_bytes)
     if news:
         advance_commit(replica, leader)
         if replica.state is not leader:
@@ -253,7 +251,7 @@ def _rejected(
     # While probing, only two rejections are current: that of the probe, whose previous index is
     # `next - 1`, and that of the empty append with which `_show_end` follows the probe.
     if progress.state is ProgressState.PROBE:
-        if reply.index == progress.probe_end and progress.checked_us >= 0:
+        if reply.index == progress.probe_end and progress.loss.has_checked:
             highest = progress.next  # a late rejection must not undo steps back
         elif reply.index != progress.next - 1:
             return
@@ -278,7 +276,7 @@ def on_heartbeat_reply(
 
 
 def _check_overdue(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
-    since_us = max(progress.progress_us, progress.check_from_us)
+    since_us = max(progress.progress_us, progress.loss.next_check_us)
     if replica.now_us - since_us < replica.timing.heartbeat_us:
         return
     # The follower is alive, but has acked nothing for a heartbeat interval, so an append or its ack
@@ -294,9 +292,9 @@ def _check_overdue(replica: RaftReplica, leader: RaftLeader, progress: Progress)
 def _show_end(replica: RaftReplica, progress: Progress, previous: int) -> None:
     """Send an empty append after index `previous`, the last one sent, so that the follower either
     acks everything or rejects it with a hint."""
-    if not replica.link_admits(progress):
+    if not replica.reserve_or_queue(progress):
         return
-    progress.checked(replica.now_us)
+    progress.loss.check_sent(replica.now_us)
     progress.progress_us = replica.now_us
     log = replica.log
     if previous < log.start.index:

@@ -47,7 +47,7 @@ def ask_again(replica: RaftReplica, leader: RaftLeader) -> None:
             continue
         slow = heartbeats.silent(replica, progress) or replica.limit_to(progress.replica)
         patience = replica.timing.election_max_us if slow else replica.timing.heartbeat_us
-        if replica.now_us - max(progress.asked_us, progress.check_from_us) >= patience:
+        if replica.now_us - max(progress.chunks.asked_us, progress.loss.next_check_us) >= patience:
             ask(replica, progress)
 
 
@@ -55,16 +55,16 @@ def send(replica: RaftReplica, progress: Progress, chunk: SnapshotChunk) -> None
     """Send a follower the snapshot `chunk` that was read from the disk for it, unless it no longer
     needs that chunk."""
     index = chunk.meta.position.index
-    expected = index == progress.snapshot_index and chunk.cursor == progress.snapshot_cursor
-    expected &= progress.snapshot_sent is None
-    newer = index > progress.snapshot_index and chunk.cursor == 0
+    expected = index == progress.chunks.index and chunk.cursor == progress.chunks.cursor
+    expected &= progress.chunks.in_flight is None
+    newer = index > progress.chunks.index and chunk.cursor == 0
     if progress.state is not ProgressState.SNAPSHOT or not (expected or newer):
         return  # an outdated request: going back for it might never end
-    progress.snapshot_index = index
-    progress.snapshot_cursor = chunk.cursor
-    progress.snapshot_sent = chunk.meta
-    progress.restart_checks(replica.now_us)
-    progress.asked_us = replica.now_us
+    progress.chunks.index = index
+    progress.chunks.cursor = chunk.cursor
+    progress.chunks.in_flight = chunk.meta
+    progress.loss.data_sent(replica.now_us)
+    progress.chunks.asked_us = replica.now_us
     limit = replica.limit_to(progress.replica)
     if limit is not None:
         limit.take(replica.now_us, len(chunk.data), progress)
@@ -82,14 +82,14 @@ def on_reply(
             "the leader's log"
         )
     if reply.installed:
-        progress.acked(reply.index, max(replica.log.commit, leader.first_index - 1), replica.now_us)
+        progress.acked(reply.index, replica.catch_up_index(leader), replica.now_us)
         if progress.state is ProgressState.SNAPSHOT:
             progress.replicate()
             leader.send_due = True
-    elif progress.state is ProgressState.SNAPSHOT and reply.index == progress.snapshot_index:
-        is_lost = progress.snapshot_sent is not None and progress.checked_us >= 0
-        if reply.cursor != progress.snapshot_cursor or is_lost:
-            progress.snapshot_cursor, progress.snapshot_sent = reply.cursor, None
+    elif progress.state is ProgressState.SNAPSHOT and reply.index == progress.chunks.index:
+        is_lost = progress.chunks.in_flight is not None and progress.loss.has_checked
+        if reply.cursor != progress.chunks.cursor or is_lost:
+            progress.chunks.cursor, progress.chunks.in_flight = reply.cursor, None
             ask(replica, progress)
 
 
@@ -98,23 +98,24 @@ def ask(replica: RaftReplica, progress: Progress) -> None:
 
     If that chunk has been sent already, ask the follower whether it has arrived.
     """
-    meta = progress.snapshot_sent
+    meta = progress.chunks.in_flight
     if meta is not None:
-        if replica.now_us >= progress.check_from_us and replica.link_admits(progress):
+        if replica.now_us >= progress.loss.next_check_us and replica.reserve_or_queue(progress):
             if heartbeats.silent(replica, progress):
-                progress.checked_us = replica.now_us  # an outage says nothing of the link's delay
-            progress.checked(progress.asked_us)
-            progress.asked_us = replica.now_us
+                progress.loss.check_sent_in_outage(replica.now_us)
+            else:
+                progress.loss.check_sent(progress.chunks.asked_us)
+            progress.chunks.asked_us = replica.now_us
             replica.send(progress.replica, SnapshotChunk(replica.term, meta, NO_CURSOR, b"", False))
         return
     limit = replica.limit_to(progress.replica)
     if limit is not None and not limit.allows(replica.now_us, progress):
-        progress.asked_us = 0  # ask at the next heartbeat
+        progress.chunks.asked_us = 0  # ask at the next heartbeat
         return
-    if not replica.link_admits(progress, CHUNK_BYTES):
+    if not replica.reserve_or_queue(progress, CHUNK_BYTES):
         return
-    progress.asked_us = replica.now_us
-    wanted = SnapshotWanted(progress.replica, progress.snapshot_index, progress.snapshot_cursor)
+    progress.chunks.asked_us = replica.now_us
+    wanted = SnapshotWanted(progress.replica, progress.chunks.index, progress.chunks.cursor)
     replica.wanted.append(wanted)
 
 

@@ -100,11 +100,9 @@ class Backpressure:
             group = self._groups.get(group_id)
             if group is None or not self._runs(group):
                 continue
-            budget.is_turn = True
             try:
                 if not group.node.take_turn(now, follower):
                     end -= share // READS_MAX
             except CorruptLog as error:
                 group.take_offline(str(error))
-            budget.is_turn = False
             group.mark_dirty()

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from raftlog.core.membership import encode_configuration
+from raftlog.core.send_budget import SendBudget
 from raftlog.errors import RaftError
 from raftlog.messages import Message
 from raftlog.ready import Ready
@@ -58,6 +59,7 @@ class Script:
         self._out: list[str] = []
         self._seen: dict[str, int] = {}
         self._configuration = Configuration(())
+        self._budget = SendBudget(0, {})
 
     def run(self, lines: list[str]) -> str:
         """Carry the lines out; the trace of all of them."""
@@ -231,6 +233,18 @@ class Script:
         """Show what is in flight."""
         for message in self.world.queue(source, target):
             self._say(f"  {source}..{target} {of_message(message)}")
+
+    def do_fill(self, source: str, target: str) -> None:
+        """Other groups spend the send budget of one link."""
+        self._budget.used_bytes = self._budget.limit_bytes
+        self.world[source].share_budgets({rid(target).node: self._budget})
+        self._say(f"the link {source}->{target} is full")
+
+    def do_turn(self, name: str) -> None:
+        """The group that waits for the full link gets one turn."""
+        _, follower = self._budget.pop(smallest=False)
+        self.world[name].take_turn(self.world.now, follower)
+        self.world.hosts[name].pump()
 
     def do_cut(self, *pairs: str) -> None:
         """Cut links such as AB both ways."""

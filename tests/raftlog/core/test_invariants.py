@@ -11,7 +11,7 @@ import pytest
 
 from raftlog import messages as m
 from raftlog.codec import decode, encode
-from raftlog.core import encode_configuration
+from raftlog.core import ProgressState, encode_configuration
 from raftlog.errors import CorruptLog, NotLeader, PeerFault
 from raftlog.ready import Ready
 from raftlog.testing import VirtualService
@@ -50,6 +50,27 @@ def test_a_broken_replica_decides_nothing(
     setattr(attrgetter(owner)(world[name]), last, value)
     with pytest.raises(AssertionError, match=f"group {GROUP}: .*{reason}"):
         world[name].ready()
+
+
+@pytest.mark.parametrize(
+    "field, value, reason",
+    [
+        ("match", 3, "not between"),
+        ("next", 4, "not between"),
+        ("state", ProgressState.PROBE, "pipelined"),
+        ("match", 2, "do not lead"),
+        ("next", 2, "do not lead"),
+        ("inflight", [], "miscounted"),
+        ("probe_end", 2, "not being probed"),
+    ],
+)
+def test_a_leader_with_a_broken_progress_decides_nothing(field, value, reason):
+    world = voters()
+    world.elect("A")
+    world.propose("A", b"in flight")
+    setattr(world["A"].progress[rid("B")], field, value)
+    with pytest.raises(AssertionError, match=reason):
+        world["A"].ready()
 
 
 class Nothing:

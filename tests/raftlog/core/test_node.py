@@ -353,9 +353,9 @@ class TestSnapshotsOfTheLeader:
         world.settle()
         world.hosts["A"].wanted.clear()
         node.snapshot_chunk(rid("C"), meta, 0, b"0123", False)
-        assert node.progress[rid("C")].snapshot_cursor == 4
+        assert node.progress[rid("C")].chunks.cursor == 4
         world.inject("C", "A", SnapshotReply(1, 1, 9, False))
-        assert node.progress[rid("C")].snapshot_cursor == 4, "of another snapshot"
+        assert node.progress[rid("C")].chunks.cursor == 4, "of another snapshot"
         node.snapshot_chunk(rid("C"), meta, 4, b"45", True)
         world.settle()
         assert world.hosts["C"].state == b"012345"

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import pytest
+
 from raftlog.core import ProgressState
 from raftlog.engine.network.frames import is_bulk
-from raftlog.messages import AppendRequest, Message
+from raftlog.messages import AppendReply, AppendRequest, Message, SnapshotReply, VoteReply
 
-from .harness import TIMING, World, voters
+from .harness import TIMING, World, follower, voters
 from .values import rid
 
 LARGE = bytes(5000)
@@ -92,3 +94,15 @@ def test_follower_is_not_caught_up_by_the_outdated_commit_index_of_a_new_leader(
         world.restart(name)
     world.elect("A", "B")
     assert world["A"].progress[rid("C")].caught_up_us == -1
+
+
+@pytest.mark.parametrize("ack", [AppendReply(2, True, 1, 0, 0), SnapshotReply(2, 1, 0, True)])
+def test_nor_by_its_acks_of_entries_before_the_end_of_earlier_terms(ack) -> None:
+    world = follower([1, 1, 1])
+    world["A"].campaign(world.now)
+    for is_pre_vote in (True, False):
+        world.inject("B", "A", VoteReply(2, True, is_pre_vote))
+    for _ in range(3):
+        world.inject("C", "A", ack)
+    progress = world["A"].progress[rid("C")]
+    assert (world["A"].commit, progress.match, progress.caught_up_us) == (0, 1, -1)
