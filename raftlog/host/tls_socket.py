@@ -13,10 +13,12 @@ import threading
 from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any, Final, NoReturn
+from weakref import WeakKeyDictionary
 
 import trio
 from trio.lowlevel import wait_readable
 
+from raftlog import system
 from raftlog.buffers import drop_bytes
 from raftlog.errors import PeerFault
 from raftlog.host.forks import keep_from_children
@@ -31,7 +33,7 @@ PLAINTEXT_BYTES_MAX: Final = _RECEIVE_BYTES + RECORD_BYTES
 
 
 class _Loop(threading.local):
-    """The receive buffer and the handshake lock that all TLS connections of a thread share."""
+    """The receive buffer and the handshake locks that all TLS connections of a thread share."""
 
     def __init__(self) -> None:
         self.received = memoryview(bytearray(_RECEIVE_BYTES))
@@ -39,6 +41,10 @@ class _Loop(threading.local):
         self.handshakes = trio.Lock()
         """A handshake takes milliseconds of CPU. This lock lets other tasks run between any two,
         even when a thousand clients connect at once."""
+        self.queues: WeakKeyDictionary[ssl.SSLContext, trio.Lock] = WeakKeyDictionary()
+        """For each listener, the queue of the handshakes that it has not answered yet. Only the
+        first of them competes for `handshakes`. So begun handshakes are finished first, and peers
+        do not wait behind clients. The listener's limit on connections bounds the queue."""
 
 
 _loop = _Loop()
@@ -57,6 +63,8 @@ class TlsSocket(socket.socket):
         super().__init__(family, kind, protocol, fileno=sock.detach())
         keep_from_children(self).setblocking(False)
         self.session = TlsSession(context, server=server, host=host)
+        self._queue = _loop.queues.setdefault(context, trio.Lock()) if server else None
+        """Where the handshake waits for its turn; None once this side has sent something."""
         self._established = False
         self._unsent: list[Buffer] = []
         self._unsent_plain = 0
@@ -64,17 +72,28 @@ class TlsSocket(socket.socket):
         yet."""
 
     async def shake_hands(self) -> None:
-        """Complete the TLS handshake within HANDSHAKE_S. Raises PeerFault and OSError."""
-        with trio.move_on_after(HANDSHAKE_S):
-            received = b""
-            while not await self._advance(received):
+        """Complete the TLS handshake. Raises PeerFault and OSError.
+
+        The waits for the other side may total HANDSHAKE_S. Those for our own turn do not count.
+        """
+        if self._queue is None:  # the side that has dialled begins
+            await self._advance(b"")
+        left_s = HANDSHAKE_S
+        while not self._established:
+            deadline = trio.current_time() + left_s
+            with trio.move_on_at(deadline):
                 await wait_readable(self)
+            left_s = deadline - trio.current_time()
+            try:  # also after the deadline, which may have passed while this process was busy
                 received = super().recv(_RECEIVE_BYTES_MIN)
-                if not received:
-                    self._left()
-            self._established = True
-            return
-        raise PeerFault(f"the TLS handshake did not finish within {HANDSHAKE_S:g} s")
+            except BlockingIOError:
+                if left_s > 0:
+                    continue
+                problem = f"the TLS handshake did not finish within {HANDSHAKE_S:g} s"
+                raise PeerFault(problem) from None
+            if not received:
+                self._left()
+            self._established = await self._advance_in_turn(received)
 
     def _left(self) -> NoReturn:
         """Raise the error for a connection that was closed during the handshake.
@@ -86,6 +105,15 @@ class TlsSocket(socket.socket):
             raise PeerFault("the other side has closed the connection during the TLS handshake")
         raise ConnectionResetError("the connection was closed before the TLS handshake")
 
+    async def _advance_in_turn(self, received: bytes) -> bool:
+        if self._queue is None:
+            return await self._advance(received)
+        has_to_wait = self._queue.locked()
+        async with self._queue:
+            if has_to_wait and system.has_closed(self.fileno()):  # saves the signature
+                raise ConnectionResetError("the connection was closed before the TLS handshake")
+            return await self._advance(received)
+
     async def _advance(self, received: bytes) -> bool:
         async with _loop.handshakes:
             try:
@@ -93,6 +121,7 @@ class TlsSocket(socket.socket):
             finally:
                 output = self.session.take_output()
                 if output:  # a few KiB, which an empty socket takes at once
+                    self._queue = None
                     super().sendall(output)
 
     # --- reading

@@ -221,6 +221,64 @@ async def test_a_client_that_leaves_during_the_handshake(
             await sock.shake_hands()
 
 
+async def test_the_waits_for_a_client_add_up(autojump_clock) -> None:
+    mine, theirs = socket.socketpair()
+
+    async def trickle() -> None:
+        for byte in b"\x16\x03\x01":
+            await trio.sleep(3)
+            theirs.sendall(bytes([byte]))
+
+    with closing(TlsSocket(mine, server_context(), server=True)) as sock, theirs:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(trickle)
+            with pytest.raises(PeerFault, match="within 10 s"):
+                await sock.shake_hands()
+    assert trio.current_time() == pytest.approx(HANDSHAKE_S, abs=0.1)
+
+
+async def test_a_storm_wastes_no_signature_and_delays_no_other_listener(mock_clock, monkeypatch):
+    signed, finished, shake_hands = [], {}, TlsSession.shake_hands
+
+    def slowly(session, data):
+        if session._server and not session.handshake_bytes:
+            signed.append(session)
+            mock_clock.jump(1)
+        return shake_hands(session, data)
+
+    async def answer(client, theirs):
+        await trio.lowlevel.wait_readable(theirs)
+        client.shake_hands(theirs.recv(1 << 16))
+        theirs.sendall(client.take_output())
+
+    async def connect(context, name):
+        (mine, theirs), client = socket.socketpair(), TlsSession(client_context(), server=False)
+        client.shake_hands(b"")
+        theirs.sendall(client.take_output())
+        with closing(TlsSocket(mine, context, server=True)) as sock, theirs:
+            if name == "gives up":
+                theirs.close()
+                with pytest.raises(ConnectionResetError):
+                    await sock.shake_hands()
+                return
+            nursery.start_soon(answer, client, theirs)
+            await sock.shake_hands()
+            finished[name] = len(signed)
+            assert sock.session in signed[-5:], "begun handshakes come first"
+
+    monkeypatch.setattr(TlsSession, "shake_hands", slowly)
+    crowded = server_context()
+    async with trio.open_nursery() as nursery:
+        for number in range(40):
+            nursery.start_soon(connect, crowded, number)
+        while not signed:
+            await trio.lowlevel.checkpoint()
+        nursery.start_soon(connect, crowded, "gives up")
+        nursery.start_soon(connect, server_context(), "peer")
+    assert len(signed) == len(finished) == 41
+    assert finished["peer"] < 12
+
+
 def exchange(client: TlsSession, server: TlsSession) -> bytes:
     """Both handshakes, without sockets. Returns the last bytes for the client."""
     to_server, to_client = b"", b""
