@@ -62,7 +62,14 @@ NOT_AUTHENTICATED = (
 followed by this text."""
 
 
+PROXY_STARTS = (b"PROX", b"\r\n\r\n")
+"""The first four bytes of versions 1 and 2 of the PROXY protocol."""
+PROXY_ADVICE = (
+    "this looks like a header of the PROXY protocol, which brokers do not support: turn it off in "
+    "the load balancer (send-proxy in HAProxy, proxy_protocol in nginx)"
+)
 _GUESSES = (
+    *[(start, PROXY_ADVICE) for start in PROXY_STARTS],
     (
         b"\x16\x03",
         "this looks like TLS, but this port has none: "
@@ -92,8 +99,8 @@ def unserved(key: int, version: int) -> str:
 
 
 def size_error(head: memoryview, size: int, limits: SessionLimits) -> str:
-    """Return the message that refuses a frame's size, with a hint if `head` looks like TLS or
-    HTTP."""
+    """Return the message that refuses a frame's size, with a hint if `head` looks like another
+    protocol."""
     start = bytes(head[:4])
     for prefix, guess in _GUESSES:
         if start.startswith(prefix):

@@ -181,7 +181,7 @@ class TlsContext:
         """Return why clients that accept the present certificate would refuse the new one, or "".
 
         Their CAs are unknown here, so the issuer is taken on trust. That leaves the dates, the key
-        usage, and an intermediate certificate that the present file has, and the new one lacks.
+        usage, and a host name or an intermediate certificate that only the present file has.
         """
         new, present = material.own, self._material.own
         if not self._server or new == present:
@@ -190,11 +190,25 @@ class TlsContext:
             for issuer in _certificates(_issuers(new, present)):
                 if not issuer.self_signed:
                     return f"the file lacks the intermediate certificate {issuer.subject}"
-        to_new, to_present = [
-            self._try_handshake(_Material(own, _anchors(own)), ssl.CERT_NONE)
-            for own in (new, present)
+        (to_new, names), (to_present, needed) = self._as_client(new), self._as_client(present)
+        if to_present or to_new:
+            return "" if to_present else to_new
+        lost = [name for name in needed if not names & {name, f"*.{name.partition('.')[2]}"}]
+        if lost and self._check_peer is None:  # peers check no host names
+            return f"it is not valid for {', '.join(sorted(lost))}; restart to give up a name"
+        return ""
+
+    def _as_client(self, own: str) -> tuple[str, set[str]]:
+        """Return why a client would refuse this certificate or "", and the hosts that it names."""
+        sides: list[TlsSession] = []
+        if objection := self._try_handshake(
+            _Material(own, _anchors(own)), ssl.CERT_NONE, sides.append
+        ):
+            return objection, set()
+        hosts = [
+            name for kind, name in sides[0].alternative_names() if kind in ("DNS", "IP Address")
         ]
-        return "" if to_present else to_new
+        return "", {name.lower() for name in hosts or [sides[0].common_name()] if name}
 
     def _try_handshake(
         self,

@@ -41,6 +41,9 @@ _CHUNK_BYTES: Final = RECORD_BYTES + RECORD_OVERHEAD_BYTES
 class NotTls(PeerFault):
     """A client or peer has sent plaintext to a port that expects a TLS handshake."""
 
+    start = b""
+    """The first bytes, which may tell what it speaks instead."""
+
 
 class TlsSession:
     """The TLS state of one connection. The caller moves the ciphertext to and from the socket."""
@@ -67,7 +70,9 @@ class TlsSession:
         `take_output` returns.
         """
         if self._server and not self.handshake_bytes and data and data[0] != HANDSHAKE_RECORD:
-            raise NotTls("the other side does not use TLS")
+            refusal = NotTls("the other side does not use TLS")
+            refusal.start = bytes(data[:4])
+            raise refusal
         self.handshake_bytes += len(data)
         if self.handshake_bytes > HANDSHAKE_BYTES_MAX:
             raise PeerFault(f"the TLS handshake is larger than {HANDSHAKE_BYTES_MAX} bytes")

@@ -19,6 +19,7 @@ from metadata.settings.security import cipher_suites, client_auth
 from partitions.ops.health import CertificateExpiry
 from partitions.security.authorizer import ANONYMOUS, Principal
 from partitions.security.certificates import PrincipalRules
+from partitions.server.limits import PROXY_ADVICE, PROXY_STARTS
 from raftlog.errors import PeerFault
 from raftlog.host.mesh import check_node
 from raftlog.host.tls_context import HTTP_VERSIONS, Pem, TlsContext, TlsOptions, follow_files
@@ -96,7 +97,7 @@ class ClientTls:
             secured.close()
             if isinstance(error, NotTls):
                 problem = f"this port needs TLS: set security.protocol={self._protocol}"
-                raise PeerFault(problem) from None
+                raise PeerFault(PROXY_ADVICE if error.start in PROXY_STARTS else problem) from None
             raise
 
 
