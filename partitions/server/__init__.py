@@ -3,7 +3,8 @@ sockets.
 
 `session` is sans-I/O: it receives bytes, calls the API handlers and returns bytes. So the same code
 runs in simulations. It keeps responses in order, each in a `response_slot`. It keeps each
-connection within `limits`, and all connections together within `request_budget`.
+connection within `limits`, and all connections together within `request_budget`, which prefers
+those with a good `upload_speed`.
 
 `host` is the only part that imports trio. It owns sockets, buffers and tasks, with one reader per
 connection.

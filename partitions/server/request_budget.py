@@ -1,36 +1,48 @@
 """Limits the memory for the requests (frames) of all connections to `queued.max.request.bytes`.
 
-It covers incomplete frames and requests being processed. An incomplete frame needs a *grant*, a
-reservation of its full size, before more of it is read, and keeps the grant until it is answered.
-So every granted frame can be completed, and the sum never exceeds the budget, however many clients
-start a frame. A connection without a grant is paused. A frame that is complete when it is read
-needs no grant, and is only counted until it is answered.
+A request that is complete when it is read is only counted until it is answered. Of any other, no
+more is read than it has reserved. It can reserve in two ways:
 
-Grants have three queues by size, so that a heartbeat does not wait behind megabytes, nor an
-ordinary batch behind the largest frames:
+- It queues for a *grant* of its whole size, which it may fill slowly. There are three queues by
+  size, so that a heartbeat does not wait behind megabytes. Addresses take turns, and within an
+  address the order is first come, first served. No address gets all of a share.
+- While it queues, a request of up to 2 MiB goes on in *steps* from the fast share. A step at most
+  doubles what has arrived, or adds 16 KiB. The better the connection's rating (`upload_speed`), the
+  fuller the share may be. So a fast client finishes without a grant, and a slow one stops after a
+  few kilobytes. A crowd that begins fast and then stalls cannot take what is kept for better
+  ratings. A request that holds more than 64 KiB of steps gets its grant early, to give them back.
 
-    frames                  share of the budget
-    small, up to 64 KiB     1/16
-    ordinary, up to 2 MiB   3/16
-    large                   8/16
-    complete when read      4/16, without a queue
+    share                       of the budget
+    grants up to 64 KiB         1/16
+    grants up to 2 MiB          1/16, and up to 7/16 that larger requests neither use nor wait for
+    larger grants               8/16
+    fast share                  4/16
+    complete when read          2/16; beyond it, one request for each connection
 
-The broker closes connections that hold a grant without progress while others wait
-(`host.stalled_clients`), so the queues always move.
+**The bound.** Each reservation is checked against its share, a loan against both shares, and the
+shares add up to the budget. There are two exceptions. A request that is larger than its whole share
+is admitted alone. And bytes that are read before their request's size is known cannot be put back,
+so while anybody waits, sockets are read `CONTENDED_READ_BYTES` at a time: each connection may hold
+that much in addition.
 
-One address gets at most half of a share, or one frame, so that a slow client cannot use all of it.
-Addresses get grants round-robin, so that no client waits for all requests of another one. Within an
-address, the order is first come, first served.
+**No deadlock.** A request with a grant needs no more memory. So it is answered, or its connection
+is closed for lack of progress (`host.stalled_clients`), and every grant comes back. Loans stop when
+the lender waits, so every queue moves. Steps take nothing from the queues' shares, and a request
+keeps its place in its queue until it has arrived. So every request gets its memory, whatever
+happens in the fast share.
 
-Bytes that are read before the frame's size is known cannot be put back. So while a connection
-waits, streams are read `CONTENDED_READ_BYTES` at a time: the budget may be exceeded by this much
-per connection.
+Fast clients do not block each other with half-read requests either. A step is given only if all the
+rest of the request would fit, so the request that got the last step can finish, and then frees at
+least what it took (the banker's algorithm).
 """
 
 from __future__ import annotations
 
+from bisect import bisect_left, insort
 from collections import OrderedDict
 from typing import NamedTuple, Protocol
+
+from partitions.server.upload_speed import BEST
 
 KIB = 1024
 SMALL_BYTES = 64 * KIB
@@ -39,16 +51,10 @@ the smallest, which covers all usual requests except Produce."""
 ORDINARY_BYTES = 2 * 1024 * KIB
 """The memory for requests is divided between three size classes. The middle one has requests up to
 this size, which covers batches within the default `message.max.bytes`."""
-SMALL_PARTS, ORDINARY_PARTS, UNANSWERED_PARTS, PARTS = 1, 3, 4, 16
-"""The memory budget for requests is divided in sixteenths: 1 for partly received requests up to 64
-KiB, 3 for those up to 2 MiB, and 4 for requests that arrived whole and are not answered yet.
-
-The other half is for larger requests, and no request may be larger than that half
-(`metadata.settings.consistency`).
-"""
-ADDRESS_PARTS = 2
-"""Each size class of requests has its own share of the memory budget. One client IP address may
-hold at most that share divided by this, or a single request."""
+LARGE_PARTS, LOAN_PARTS, FAST_PARTS, UNANSWERED_PARTS, PARTS = 8, 7, 4, 2, 16
+"""The shares in the table above. The two smaller size classes have one part each."""
+EARLY_GRANTS_MAX = 3
+"""After so many early grants in a row, the queue has its turn."""
 READ_BYTES = 256 * KIB
 CONTENDED_READ_BYTES = 4 * KIB
 
@@ -61,7 +67,7 @@ class Waiter(Protocol):
     """The client's IP address, without its port."""
 
     def granted(self) -> None:
-        """Tell the waiting connection that the memory it has asked for is now reserved.
+        """Tell the waiting connection that its `Reservation` has grown.
 
         This is called while the budget is in the middle of freeing another request's memory, so it
         must only schedule work for later.
@@ -75,80 +81,158 @@ class RequestBudgetStatistics(NamedTuple):
     granted_bytes: int
     unanswered_bytes: int
     waiting: int
-    """Connections that are not being read, for lack of memory for their next request."""
+    """Connections that queue for the memory for their next request."""
+
+
+class Reservation:
+    """The memory of one request that arrives in several reads, until it is answered."""
+
+    __slots__ = (
+        "is_granted",
+        "is_queued",
+        "rank",
+        "reserved",
+        "since_us",
+        "size",
+        "step",
+        "waiter",
+    )
+
+    def __init__(self, waiter: Waiter, size: int, since_us: int) -> None:
+        self.waiter = waiter
+        self.size = size
+        self.since_us = since_us
+        self.reserved = 0
+        """How much of the request may be read."""
+        self.is_granted = False
+        """Whether `reserved` is a grant. Otherwise it is part of the fast share."""
+        self.is_queued = False
+        self.step = 0
+        """What `reserved` will be after the step that the request waits for, or 0."""
+        self.rank = (0, 0)
+        """Its position among those that wait for a step: how many bytes of the fast share may be in
+        use for it to go on, and a number that is higher for earlier requests."""
 
 
 class _Queue:
-    """Manages the share of the request memory budget that belongs to one size class of requests,
-    and queues the connections that must wait for it."""
+    """The grants of one size class, and the requests that wait for one."""
 
-    __slots__ = ("_held", "_limit", "used", "waiting")
+    __slots__ = ("_early_grants", "_held", "early", "loan", "share", "used", "waiting")
 
-    def __init__(self, limit: int) -> None:
-        self._limit = limit
+    def __init__(self, share: int) -> None:
+        self.share = share
+        self.loan = 0
+        """What it may borrow beyond its share now; negative for what it has lent."""
         self._held: dict[str, int] = {}
-        """Reserved bytes by client IP address."""
+        """Granted bytes by client IP address."""
         self.used = 0
-        self.waiting: OrderedDict[str, OrderedDict[Waiter, int]] = OrderedDict()
-        """By client IP address, the connections that wait for memory, and the size that each needs.
-        The address to be served next comes first."""
+        self.waiting: OrderedDict[str, OrderedDict[Reservation, None]] = OrderedDict()
+        """By client IP address. The address to be served next comes first."""
+        self.early: OrderedDict[Reservation, None] = OrderedDict()
+        """Those of the waiting requests that hold much of the fast share. A slow client leaves one
+        whenever it has emptied the buffers that it filled while it waited."""
+        self._early_grants = 0
 
     def fits(self, size: int) -> bool:
-        """Return whether this size class's share of the memory budget has space for a request of
-        `size` bytes.
-
-        A request larger than the whole share fits when nothing else is reserved, so that it does
-        not wait forever.
-        """
-        return self.used + size <= self._limit or not self.used
+        """Return whether `size` bytes are free. A request that is larger than the share fits when
+        all of the share is free, so that it does not wait forever."""
+        return self.used + size <= self.share + self.loan or (not self.used and self.loan >= 0)
 
     def may(self, address: str, size: int) -> bool:
-        """Return whether the client IP `address` may reserve another `size` bytes. It may if it
-        holds nothing yet, or would then hold at most half of this size class's memory."""
+        """Return whether `address` may have another `size` bytes: if it has none yet, or leaves
+        half of the share to other addresses."""
         held = self._held.get(address, 0)
-        return not held or held + size <= self._limit // ADDRESS_PARTS
+        return not held or held + size <= self.share // 2 + max(0, self.loan)
 
-    def next(self) -> tuple[Waiter, int] | None:
-        """Return the waiting connection that is next in line for memory, and the size that it
-        needs, whether or not that much is free.
+    def next(self) -> Reservation | None:
+        """Return the request that is next in line, whether or not it fits.
 
-        Client addresses that would exceed their limit, half of this size class's memory, are
-        skipped. There can only be a few of them.
+        Addresses that may have no more are skipped. There can only be a few of them.
         """
-        for address, waiters in self.waiting.items():
-            waiter, size = next(iter(waiters.items()))
-            if self.may(address, size):
-                return waiter, size
+        if self.early and self._early_grants < EARLY_GRANTS_MAX:
+            request = next(iter(self.early))
+            if self.may(request.waiter.address, request.size):
+                return request
+        for address, requests in self.waiting.items():
+            request = next(iter(requests))
+            if self.may(address, request.size):
+                return request
         return None
 
-    def take(self, address: str, size: int) -> None:
-        """Reserve `size` bytes for a frame from `address`."""
-        self.used += size
-        self._held[address] = self._held.get(address, 0) + size
+    def grant(self, request: Reservation) -> None:
+        """Reserve the request's whole size."""
+        address = request.waiter.address
+        request.reserved, request.is_granted = request.size, True
+        self.used += request.size
+        self._held[address] = self._held.get(address, 0) + request.size
+
+    def end_turn(self, request: Reservation) -> None:
+        """Remove the request that is served now. If that was its address's turn, send the address
+        to the back of the line."""
+        if request in self.early and self._early_grants < EARLY_GRANTS_MAX:
+            self._early_grants += 1
+        else:
+            self._early_grants = 0
+            self.waiting.move_to_end(request.waiter.address)
+        self.leave(request)
 
     def release(self, address: str, size: int) -> None:
-        """Free `size` bytes of request memory that `take` has reserved for the client IP
-        `address`."""
+        """Take back a grant of `size` bytes."""
         self.used -= size
         left = self._held.pop(address, 0) - size
         assert left >= 0, "more bytes given back than were granted"
         if left:
             self._held[address] = left
 
-    def wait(self, waiter: Waiter, size: int) -> None:
-        """Queue a connection that needs `size` bytes of memory for a request, behind the other
-        waiting connections from its IP address."""
-        self.waiting.setdefault(waiter.address, OrderedDict())[waiter] = size
+    def leave(self, request: Reservation) -> None:
+        """Remove a request from the queue. Its address keeps its turn."""
+        requests = self.waiting[request.waiter.address]
+        del requests[request]
+        request.is_queued = False
+        self.early.pop(request, None)
+        if not requests:
+            del self.waiting[request.waiter.address]
 
-    def leave(self, waiter: Waiter) -> None:
-        """Remove a connection from the queue for memory. Other waiting connections from its IP
-        address go to the back of the line, so that addresses are served round-robin."""
-        waiters = self.waiting[waiter.address]
-        del waiters[waiter]
-        if waiters:
-            self.waiting.move_to_end(waiter.address)
-        else:
-            del self.waiting[waiter.address]
+
+class _FastShare:
+    """The memory that requests get in steps, and the requests that wait for a step."""
+
+    __slots__ = ("_asked", "_share", "used", "waiting")
+
+    def __init__(self, share: int) -> None:
+        self._share = share
+        self._asked = self.used = 0
+        self.waiting: list[Reservation] = []
+        """Sorted by rank. If the last one cannot go on, none can."""
+
+    def wait(self, request: Reservation, step: int, rating: int) -> None:
+        """Queue a request for a step. A new connection may fill five eighths of the share, and each
+        better rating another eighth."""
+        limit = self._share * (BEST + rating) // (2 * BEST)
+        self._asked += 1
+        request.step = step
+        request.rank = limit - (request.size - request.reserved), -self._asked
+        insort(self.waiting, request, key=_rank)
+
+    def give_step(self) -> Reservation | None:
+        """Give a step to the next request and return that, unless none can go on."""
+        if not self.waiting or self.used > self.waiting[-1].rank[0]:
+            return None
+        request = self.waiting.pop()
+        self.used += request.step - request.reserved
+        request.reserved, request.step = request.step, 0
+        return request
+
+    def release(self, request: Reservation) -> None:
+        """Take back a request's steps, and end its wait for another one."""
+        if request.step:
+            del self.waiting[bisect_left(self.waiting, request.rank, key=_rank)]
+        self.used -= request.reserved
+        request.reserved = request.step = 0
+
+
+def _rank(request: Reservation) -> tuple[int, int]:
+    return request.rank
 
 
 class RequestBudget:
@@ -157,14 +241,14 @@ class RequestBudget:
     It runs on the event loop's thread. Sizes are in bytes, and include the frames' size prefixes.
     """
 
-    __slots__ = ("_queues", "read_bytes", "unanswered_bytes", "unanswered_max")
+    __slots__ = ("_fast", "_queues", "read_bytes", "unanswered_bytes", "unanswered_max")
 
     def __init__(self, limit: int) -> None:
         """`limit` is the total budget, the setting queued.max.request.bytes."""
-        small, ordinary = limit * SMALL_PARTS // PARTS, limit * ORDINARY_PARTS // PARTS
-        self.unanswered_max = limit * UNANSWERED_PARTS // PARTS
-        large = limit - small - ordinary - self.unanswered_max
-        self._queues = (_Queue(small), _Queue(ordinary), _Queue(large))
+        part = limit // PARTS
+        self._queues = (_Queue(part), _Queue(part), _Queue(part * LARGE_PARTS))
+        self._fast = _FastShare(part * FAST_PARTS)
+        self.unanswered_max = part * UNANSWERED_PARTS
         self.unanswered_bytes = 0
         """Bytes of the unanswered requests that arrived whole, and so needed no reservation."""
         self.read_bytes = READ_BYTES
@@ -178,47 +262,63 @@ class RequestBudget:
         return self.read_bytes != READ_BYTES
 
     def delays_others(self, address: str, size: int) -> bool:
-        """Return whether other connections are waiting for the memory that a request of `size`
-        bytes from the client IP `address` holds.
+        """Return whether connections wait for memory that a request of `size` bytes from the client
+        IP `address` may be holding.
 
         A connection from another address does not count if it only waits because that address has
         reached its own limit.
         """
+        _, ordinary, large = self._queues
         queue = self._queue(size)
-        full = self.unanswered_bytes >= self.unanswered_max
-        return full or address in queue.waiting or queue.next() is not None
+        return (
+            self.unanswered_bytes >= self.unanswered_max
+            or address in queue.waiting
+            or queue.next() is not None
+            or (queue is large and bool(ordinary.waiting))
+            or (queue is ordinary and queue.used > queue.share and large.next() is not None)
+        )
 
-    def acquire(self, waiter: Waiter, size: int) -> bool:
-        """Reserve memory for a partly received request of `size` bytes, and return whether that has
-        succeeded at once.
-
-        Otherwise the connection `waiter` is queued, and `waiter.granted` is called when it has the
-        memory.
-        """
-        queue = self._queue(size)
-        address = waiter.address
-        first = address not in queue.waiting and queue.next() is None
+    def acquire(self, waiter: Waiter, size: int, now_us: int) -> Reservation:
+        """Give a partly received request of `size` bytes a grant, or else queue it for one."""
+        request, queue, address = (
+            Reservation(waiter, size, now_us),
+            self._queue(size),
+            waiter.address,
+        )
+        if size > SMALL_BYTES:
+            self._update_loan()
+        first = not queue.waiting or (address not in queue.waiting and queue.next() is None)
         if first and queue.fits(size) and queue.may(address, size):
-            queue.take(address, size)
-            return True
-        queue.wait(waiter, size)
-        self.read_bytes = CONTENDED_READ_BYTES
-        return False
+            queue.grant(request)
+        else:
+            queue.waiting.setdefault(address, OrderedDict())[request] = None
+            request.is_queued = True
+            self.read_bytes = CONTENDED_READ_BYTES
+        return request
 
-    def cancel(self, waiter: Waiter, size: int) -> None:
-        """Stop a connection's wait for `size` bytes of request memory, and let the connections
-        behind it proceed if they can."""
-        queue = self._queue(size)
-        queue.leave(waiter)
-        self._grant(queue)
+    def extend(self, request: Reservation, step: int, rating: int) -> None:
+        """Let a queued request have `step` bytes in all from the fast share, now or when there is
+        space. Large requests and slow connections have to wait for their grant."""
+        if rating and request.size <= ORDINARY_BYTES:
+            self._fast.wait(request, min(step, request.size), rating)
+            self._serve_waiting()
 
-    def release(self, size: int, address: str) -> None:
-        """Free the `size` bytes of memory that were reserved for a request from the IP `address`,
-        once it is answered or its connection is closed."""
-        queue = self._queue(size)
-        queue.release(address, size)
-        if queue.waiting:
-            self._grant(queue)
+    def arrived(self, request: Reservation) -> None:
+        """Take a request out of its queue, because it has arrived in steps and needs no grant."""
+        self._queue(request.size).leave(request)
+        self._serve_waiting()
+
+    def release(self, request: Reservation) -> None:
+        """Free a request's memory and end its waits, once it is answered or cancelled."""
+        queue = self._queue(request.size)
+        if request.is_granted:
+            queue.release(request.waiter.address, request.size)
+        else:
+            if request.is_queued:
+                queue.leave(request)
+            self._fast.release(request)
+        if self.read_bytes != READ_BYTES:
+            self._serve_waiting()
 
     def hold(self, size: int) -> None:
         """Count the `size` bytes of a request that arrived whole against the memory budget, until
@@ -237,23 +337,47 @@ class RequestBudget:
     def statistics(self) -> RequestBudgetStatistics:
         """Return the bytes in use and the number of waiting connections, for metrics."""
         return RequestBudgetStatistics(
-            sum(queue.used for queue in self._queues),
+            self._fast.used + sum(queue.used for queue in self._queues),
             self.unanswered_bytes,
             sum(len(waiters) for queue in self._queues for waiters in queue.waiting.values()),
         )
 
+    def longest_wait_us(self, now_us: int) -> int:
+        """Return how long the oldest of the queued requests has waited, or 0."""
+        oldest = [next(iter(each)) for queue in self._queues for each in queue.waiting.values()]
+        return max([now_us - request.since_us for request in oldest], default=0)
+
     def _queue(self, size: int) -> _Queue:
         return self._queues[(size > SMALL_BYTES) + (size > ORDINARY_BYTES)]
 
-    def _grant(self, queue: _Queue) -> None:
-        while (found := queue.next()) is not None:
-            waiter, size = found
-            if not queue.fits(size):
-                return
-            queue.leave(waiter)
-            queue.take(waiter.address, size)
-            waiter.granted()
+    def _update_loan(self) -> None:
+        _, ordinary, large = self._queues
+        large.loan = min(0, ordinary.share - ordinary.used)
+        is_needed = bool(large.waiting) and large.next() is not None
+        ordinary.loan = 0 if is_needed else max(0, ordinary.share * LOAN_PARTS - large.used)
+
+    def _serve_waiting(self) -> None:
+        while (request := self._give_grant() or self._give_step()) is not None:
+            request.waiter.granted()
         self._relax()
+
+    def _give_grant(self) -> Reservation | None:
+        self._update_loan()
+        small, ordinary, large = self._queues
+        for queue in (large, ordinary, small):  # the lender before the borrower
+            request = queue.next()
+            if request is not None and queue.fits(request.size):
+                queue.end_turn(request)
+                self._fast.release(request)
+                queue.grant(request)
+                return request
+        return None
+
+    def _give_step(self) -> Reservation | None:
+        request = self._fast.give_step()
+        if request is not None and request.reserved > SMALL_BYTES:
+            self._queue(request.size).early[request] = None
+        return request
 
     def _relax(self) -> None:
         if any(queue.waiting for queue in self._queues):

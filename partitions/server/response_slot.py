@@ -14,7 +14,7 @@ from partitions.api.security.authentication import BareToken
 from partitions.ops.requests import ApiCounters
 from partitions.pending import Pending
 from partitions.security.quotas import ClientLimits
-from partitions.server.request_budget import RequestBudget
+from partitions.server.request_budget import RequestBudget, Reservation
 from raftlog.types import Buffer
 
 SIZE_BYTES = 4
@@ -41,11 +41,11 @@ class Slot:
         "api",
         "buffers",
         "correlation_id",
-        "granted",
         "held",
         "limits",
         "pending",
         "received_us",
+        "reservation",
         "usage",
         "version",
     )
@@ -65,23 +65,22 @@ class Slot:
         self.usage = usage
         self.buffers: list[Buffer] | None = None
         self.pending: Pending[Any] | None = None
-        self.granted = 0
-        """The bytes reserved in advance for a request that arrived in several reads; otherwise
-        0."""
+        self.reservation: Reservation | None = None
+        """The memory of a request that arrived in several reads."""
         self.held = 0
         """The size of a request that arrived whole, which counts against the request budget until
         it is answered; otherwise 0."""
         self.limits: ClientLimits | None = None
         """The client's quotas, or None if none applies to this request."""
 
-    def release(self, request_budget: RequestBudget, address: str) -> None:
+    def release(self, request_budget: RequestBudget) -> None:
         """Stop counting this request against the broker's memory budget for requests. Call this
         once it is answered or cancelled."""
         if self.held:
             request_budget.answered(self.held)
-        elif self.granted:
-            request_budget.release(self.granted, address)
-        self.held = self.granted = 0
+        elif self.reservation is not None:
+            request_budget.release(self.reservation)
+        self.held, self.reservation = 0, None
 
 
 def encoded(slot: Slot, body: Any, counters: ApiCounters) -> list[Buffer]:

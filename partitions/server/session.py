@@ -3,16 +3,16 @@
 The *host* is the code that owns the socket and the receive buffer. It passes the received bytes to
 `consume`, which handles every complete frame (a size-prefixed request) in them and returns how many
 bytes it used and how many the next frame needs. Then the host writes the result of `take_output`
-and reports it with `sent`. A *grant* is memory that `request_budget` has reserved for an incomplete
-frame. Rules:
+and reports it with `sent`. Of an incomplete frame, the host reads only as much as `request_budget`
+has reserved for it. Rules:
 
 - Requests take effect in order: each is handled when all earlier ones are answered, so a read sees
   every earlier write of its connection. Only writes whose effects are ordered anyway may overlap
   with others of their API (`ServedApi.overlaps`). So a long poll or a join delays later requests,
-  as in Kafka. A delayed frame needs no grant.
+  as in Kafka. A delayed frame reserves no memory.
 - Responses are sent in the order of their requests, even if they become ready in another order.
-- If a client closes the connection while requests are delayed, the session no longer waits for
-  responses (`hung_up`). The received requests still take effect.
+- If a client closes the connection, the received requests still take effect (`hung_up`). Writes are
+  still answered, since it may have closed only its own direction. Nothing else is waited for.
 - Everything is bounded: the size of a frame, requests in flight, bytes not yet sent, and over all
   connections the bytes of requests and of responses. At a bound, `wants_read` is false and
   `consume` stops between two frames. When the budget of responses is used up (or an address is over
@@ -20,7 +20,7 @@ frame. Rules:
 - A client that is over its quota gets its response first, with the throttle time. Its connection is
   then not read for that time (`partitions.security.quotas`).
 - While the disk is behind (`raftlog.engine.pacing.write_back`), a Produce request is delayed before
-  it has a grant. TCP then slows the producer, and other connections are still served.
+  it has memory. TCP then slows the producer, and other connections are still served.
 - An invalid frame closes the connection with one log line. So does an unsupported API or version,
   except for ApiVersions, whose response tells clients the supported versions. A request that is too
   large to be served gets an error code, if its response can have one.
@@ -68,8 +68,9 @@ from partitions.server.limits import (
     unauthenticated_limits,
     unserved,
 )
-from partitions.server.request_budget import RequestBudget
+from partitions.server.request_budget import CONTENDED_READ_BYTES, RequestBudget, Reservation
 from partitions.server.response_slot import SIZE_BYTES, Slot, encoded, with_throttle_time
+from partitions.server.upload_speed import BEST, PROVEN, UploadSpeed
 from partitions.wire import api_versions
 from partitions.wire.frames import HEADER_BYTES_MIN
 from raftlog.boundary import boundary_of
@@ -103,7 +104,9 @@ class SessionStatistics(NamedTuple):
     sent_bytes: int
     unsent_bytes: int
     granted_bytes: int = 0
-    """The size of the incomplete frame that has a grant, or 0."""
+    """The size of the incomplete frame if it holds memory, or 0."""
+    lacks_memory: bool = False
+    """Whether the connection is not read until its incomplete frame gets memory."""
 
 
 class KafkaSession:
@@ -122,7 +125,8 @@ class KafkaSession:
         "_consuming",
         "_counters",
         "_delayed",
-        "_granted",
+        "_has_hung_up",
+        "_arriving",
         "_limits",
         "_log",
         "_meter",
@@ -130,7 +134,8 @@ class KafkaSession:
         "_output",
         "_received_bytes",
         "_request_budget",
-        "_requested",
+        "_lacks_memory",
+        "_speed",
         "_requests",
         "_responses",
         "_sasl_rules",
@@ -172,10 +177,10 @@ class KafkaSession:
         self._responses = services.response_budget
         self._limits = self._all_limits = limits
         self._request_budget = request_budget
-        self._requested = 0
-        """The full size of the incomplete frame that waits for a grant, or 0."""
-        self._granted = 0
-        """The bytes granted to the frame that is arriving, or 0."""
+        self._arriving: Reservation | None = None
+        """The memory of the incomplete frame."""
+        self._lacks_memory = False
+        self._speed = UploadSpeed()
         self._buffered = 0
         """Bytes that were read but cannot be handled yet. They count against the request budget."""
         self._log = log
@@ -197,8 +202,9 @@ class KafkaSession:
         self._throttled: Timeout | None = None
         """The timer that ends the pause of a client that is over its quota."""
         self._throttled_until_us = 0
+        self._has_hung_up = False
         self._abandoned = False
-        """Whether the client has closed the connection, so that responses are dropped."""
+        """Whether a response was dropped after the client hung up, so that all later ones are."""
         self._requests = self._received_bytes = self._sent_bytes = 0
         self.connection_id = connection_id
         self.peer = peer
@@ -220,9 +226,9 @@ class KafkaSession:
     def is_delayed(self) -> bool:
         """Whether the next request waits for earlier ones, for the disk, or for a throttle to end.
 
-        A frame that already has a grant is not delayed by the quota.
+        A frame that has asked for memory is not delayed by the quota.
         """
-        if self._unwatch_disk is not None or (self._throttled is not None and not self._granted):
+        if self._unwatch_disk is not None or (self._throttled is not None and not self._arriving):
             return True
         return self._delayed and bool(self._slots)
 
@@ -231,7 +237,7 @@ class KafkaSession:
         """Whether the session can take another request. If not, the host must stop reading."""
         return (
             self.close_reason is None
-            and not self._requested
+            and not self._lacks_memory
             and not ((self._delayed or self._throttled or self._unwatch_disk) and self.is_delayed)
             and len(self._slots) < self._limits.in_flight_max
             and self.unsent_bytes < self._limits.unsent_bytes_max
@@ -250,7 +256,7 @@ class KafkaSession:
 
         "Needed" is how many bytes, from the first unused one, must be present before the next call
         can make progress. That is a size prefix, a size prefix and a header while requests are
-        pending, or a whole request. It is 0 while no request may be handled.
+        pending, or as much of a request as has memory. It is 0 while no request may be handled.
 
         `data` must be writable, because the headers of record batches are filled in without a copy.
         No view of it is kept. Afterwards `wants_read` is false if no memory could be reserved for a
@@ -268,14 +274,14 @@ class KafkaSession:
                     break
                 self._handle(data[used + SIZE_BYTES : stop])
                 used = stop
-                if self._granted:
+                if self._arriving is not None:
                     self._release_grant()
         except Exception as error:
             self.broken("connection", error)
         finally:
             self._received_bytes += used
             self._consuming = False
-        if used < end and not self._granted and not self.wants_read:
+        if used < end and not self.wants_read:
             self._keep(end - used)
         responses = self._responses
         if self.close_reason is None and responses.used and responses.is_full(self.address):
@@ -295,9 +301,9 @@ class KafkaSession:
             self._delayed = True  # the pending answer decides whether a token or a request follows
             return 0, 0
         # Whether a request must wait depends on its API key, so the header is needed too. That is
-        # decided before memory is reserved, so that a waiting request holds no grant.
+        # decided before memory is reserved, so that a waiting request holds none.
         is_behind = self._backlog.is_behind and not (
-            self._granted or self._bare or self._abandoned or self._backlog.is_stuck
+            self._arriving or self._bare or self._has_hung_up or self._backlog.is_stuck
         )
         head = SIZE_BYTES + HEADER_BYTES_MIN if self._slots or is_behind else SIZE_BYTES
         if have < head:
@@ -316,9 +322,7 @@ class KafkaSession:
             return 0, 0
         needed = SIZE_BYTES + size
         if needed > have:
-            if not self._granted:
-                self._acquire(needed)
-            return 0, needed
+            return 0, self._reserve(needed, have)
         return at + needed, 0
 
     def _may_overlap(self, data: memoryview, at: int) -> bool:
@@ -340,7 +344,11 @@ class KafkaSession:
         self._wake()
 
     def _keep(self, size: int) -> None:
-        if self.close_reason is None:
+        """Account for the `size` bytes that the host keeps while it does not read."""
+        if self._arriving is not None:
+            self._speed.pause(self._services.reactor.now_us())
+            size -= self._arriving.reserved
+        if self.close_reason is None and size > 0:
             self._buffered = size
             self._request_budget.hold(size)
 
@@ -348,25 +356,29 @@ class KafkaSession:
         kept, self._buffered = self._buffered, 0
         self._request_budget.answered(kept)
 
-    def _acquire(self, size: int) -> None:
-        if self._request_budget.acquire(self, size):
-            self._granted = size
-        else:
-            self._requested = size
+    def _reserve(self, size: int, have: int) -> int:
+        """Get memory for a frame of which `have` bytes have arrived; return the bytes needed."""
+        budget, speed, now_us = self._request_budget, self._speed, self._services.reactor.now_us()
+        request = self._arriving = self._arriving or budget.acquire(self, size, now_us)
+        if have >= request.reserved:
+            step = speed.next_step(have, now_us)
+            budget.extend(request, step, speed.rating)
+        if have >= request.reserved:
+            self._lacks_memory = True
+            return have + 1
+        speed.expect(have, request.reserved, now_us)
+        return request.reserved
 
     def granted(self) -> None:
-        """Resume reading, because the incomplete frame has got the grant that it waited for."""
-        self._granted, self._requested = self._requested, 0
+        """Resume reading, because the incomplete frame has got more memory."""
+        self._lacks_memory = False
         self._wake()
 
     def _release_grant(self) -> None:
         """Free the memory held for requests that are not handled yet, or stop the wait for it."""
-        granted, requested = self._granted, self._requested
-        self._granted = self._requested = 0
-        if granted:
-            self._request_budget.release(granted, self.address)
-        elif requested:
-            self._request_budget.cancel(self, requested)
+        request, self._arriving, self._lacks_memory = self._arriving, None, False
+        if request is not None:
+            self._request_budget.release(request)
         if self._buffered:
             self._release_buffered()
 
@@ -424,14 +436,20 @@ class KafkaSession:
         self._responses.release(unsent, self.address)
 
     def hung_up(self) -> None:
-        """Record that the client has disconnected while some of its requests were delayed.
+        """Record that the client has closed the connection, or its own direction of it.
 
-        Pending responses are cancelled, and later ones are dropped. The host should keep calling
-        `consume`, so that the requests already received take effect.
+        From the first response on that is not for a write, all are cancelled. The host should keep
+        calling `consume`, so that the requests already received take effect.
         """
-        self._abandoned = True
+        self._has_hung_up = True
         self._end_throttle()
-        self._cancel_open()
+        if self._slots and not self._slots[-1].api.overlaps:
+            self._abandoned = True
+            self._cancel_open()
+
+    def paused_us(self) -> int:
+        """Return for how long in all the broker has not read requests that had begun."""
+        return self._speed.paused_us(self._services.reactor.now_us())
 
     def statistics(self) -> SessionStatistics:
         return SessionStatistics(
@@ -440,7 +458,8 @@ class KafkaSession:
             received_bytes=self._received_bytes,
             sent_bytes=self._sent_bytes,
             unsent_bytes=self.unsent_bytes,
-            granted_bytes=self._granted,
+            granted_bytes=self._arriving.size if self._arriving and self._arriving.reserved else 0,
+            lacks_memory=self._lacks_memory,
         )
 
     def _handle(self, frame: memoryview) -> None:
@@ -498,6 +517,11 @@ class KafkaSession:
         refusal: KafkaError | None = None,
     ) -> None:
         now_us, meter = self._services.reactor.now_us(), self._meter
+        speed = self._speed
+        # A small write says little about the client's speed, and other small requests say nothing.
+        best = BEST if size > CONTENDED_READ_BYTES else PROVEN if api.overlaps else 0
+        if speed.expected or speed.rating < best:
+            speed.completed(now_us, best)
         usage = meter.usage
         if now_us >= usage.until_us or client_id != meter.client_id:
             usage = meter.renew(self.principal.name if self._apis is BY_KEY else None, client_id)
@@ -566,6 +590,8 @@ class KafkaSession:
 
     def _accept(self, slot: Slot, answer: Any, size: int) -> None:
         """Queue the response to a request of `size` bytes, or keep its place if it is pending."""
+        if self._has_hung_up and not slot.api.overlaps:
+            self._abandoned = True
         if self._abandoned or self.close_reason is not None:
             if isinstance(answer, Pending) and answer.done:  # it may have failed
                 answer.then(lambda body: self._resolved(slot, body))
@@ -574,8 +600,10 @@ class KafkaSession:
         if isinstance(answer, Pending):
             self._slots.append(slot)
             slot.pending = answer
-            if self._granted:
-                slot.granted, self._granted = self._granted, 0
+            if self._arriving is not None and self._arriving.reserved == size:
+                if self._arriving.is_queued:
+                    self._request_budget.arrived(self._arriving)
+                slot.reservation, self._arriving = self._arriving, None
             else:
                 slot.held = size
                 self._request_budget.hold(size)
@@ -606,7 +634,7 @@ class KafkaSession:
         if slot.api.key in _FETCHES:
             slot.limits.fetched(_records_bytes(body), now_us)
         wait_ms = slot.limits.wait_us(slot.api.key, now_us) // 1000
-        if not wait_ms or self._abandoned or self.close_reason is not None:
+        if not wait_ms or self._has_hung_up or self.close_reason is not None:
             return body
         until_us = now_us + wait_ms * 1000
         if self._throttled is None or until_us > self._throttled_until_us:
@@ -631,7 +659,7 @@ class KafkaSession:
 
     def _resolved(self, slot: Slot, body: Any) -> None:
         slot.pending = None
-        slot.release(self._request_budget, self.address)
+        slot.release(self._request_budget)
         if type(body) is FailedResponse:
             self._on_fault(slot.api.key, body.error)
         if self.close_reason is not None or self._abandoned:
@@ -709,7 +737,7 @@ class KafkaSession:
 
     def _cancel_open(self) -> None:
         for slot in self._slots:
-            slot.release(self._request_budget, self.address)
+            slot.release(self._request_budget)
             _cancel(slot.pending)
         self._slots.clear()
 

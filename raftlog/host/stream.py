@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import socket
 import threading
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from functools import partial
 from itertools import islice
 from typing import Final, Protocol
@@ -374,9 +374,13 @@ class Stream:
         """Move the unconsumed bytes of the buffer `held` to its front, or to a larger buffer if the
         next frame needs one, and return that buffer.
 
-        While the stream is paused, the buffer does not grow.
+        While the stream is paused, the buffer does not grow, and a mostly empty one is given up.
         """
         have = count - consumed
+        if self.paused and len(held) > 2 * have:
+            exact = memoryview(bytearray(held[consumed:count]))
+            self._pool.give_back(held)
+            return exact
         capacity = have if self.paused else _capacity_for(needed, have)
         if capacity > len(held):
             larger = self._pool.take(capacity)
@@ -410,8 +414,11 @@ class Stream:
             await self._resume.wait()
         self._repeats = False
 
-    async def run(self, consume: Consume) -> None:
-        """Read and write until either side closes.
+    async def run(
+        self, consume: Consume, linger: Callable[[], Awaitable[None]] | None = None
+    ) -> None:
+        """Read and write until either side closes. If the other side does, writing goes on until
+        `linger` returns.
 
         Exceptions of `consume` are raised unchanged, including OSError, which is not taken for an
         error of the socket.
@@ -421,6 +428,8 @@ class Stream:
                 async with trio.open_nursery() as nursery:
                     nursery.start_soon(self._drain)
                     await self._read(consume)
+                    if linger is not None and not self.error:
+                        await linger()
                     nursery.cancel_scope.cancel()
         finally:
             self.close()

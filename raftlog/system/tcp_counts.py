@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import socket
 import struct
+import sys
 from contextlib import suppress
 from typing import Final, NamedTuple
 
@@ -37,6 +38,16 @@ def tcp_counts() -> dict[str, TcpCounts]:
             if (name := os.readlink(f"{_DESCRIPTORS}/{number}")).startswith("socket:"):
                 found[name] = _counts_of(int(number))
     return found
+
+
+def traffic_of(sock: socket.socket) -> tuple[int, int] | None:
+    """Return a connection's acknowledged and received bytes, or None if they are unknown."""
+    if sys.platform == "linux" and hasattr(socket, "TCP_INFO"):
+        with suppress(OSError, struct.error):
+            info = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
+            sent, received = _TCP_INFO.unpack(info)
+            return (sent, received) if received else None  # a sandbox may leave them at 0
+    return None
 
 
 def _counts_of(descriptor: int) -> TcpCounts:

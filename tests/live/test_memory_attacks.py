@@ -24,7 +24,8 @@ PATIENCE_S = 60.0
 TOPIC, PARTITIONS = "served", 3
 LARGE_SHARE = 128 * MIB
 """Half of the default queued.max.request.bytes: all that frames above 2 MiB may hold."""
-ORDINARY_SHARE = 48 * MIB
+ORDINARY_SHARE = 160 * MIB
+"""The grants of one address, and what new connections may take of the fast share."""
 DRIBBLE = 1000
 """Bytes that an attacker sends one by one."""
 MARGIN = 32 * MIB

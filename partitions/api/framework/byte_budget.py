@@ -45,7 +45,9 @@ class ByteBudget:
         if address not in self._crowding:
             return free
         share = self.limit // ADDRESS_PARTS
-        return min(free, share + share // OVERDRAFT_PARTS - self._held[address])
+        # Only half of the overdraft: if slow consumers made their address full, the producers
+        # behind the same proxy would not be read either.
+        return min(free, share + share // (2 * OVERDRAFT_PARTS) - self._held[address])
 
     @property
     def is_contended(self) -> bool:

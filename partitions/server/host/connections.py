@@ -1,8 +1,8 @@
 """Limits the number and the rate of client connections, and closes idle ones.
 
 One timer serves all connections: it records the traffic of each, and closes those without any for
-`idle_us`. A client whose request is being processed is not idle, but one that has stopped in the
-middle of sending a request is.
+`idle_us`. A client whose request is being processed or waits for memory is not idle, but one that
+has stopped in the middle of sending a request is.
 """
 
 from __future__ import annotations
@@ -189,7 +189,7 @@ class ServerConnections:
         now_at = connection.statistics()
         moved = now_at.received_bytes + now_at.sent_bytes
         seen = self._seen[connection]
-        if moved != seen.moved_bytes or now_at.in_flight:
+        if moved != seen.moved_bytes or now_at.in_flight or now_at.lacks_memory:
             self._seen[connection] = _Seen(moved, now)
             return False
         return now - seen.since_us >= self.limits.idle_us

@@ -13,7 +13,7 @@ from partitions.api import SessionServices
 from partitions.ops.requests import RequestCounters
 from partitions.security import ANONYMOUS, Principal
 from partitions.server.host.connections import ServerConnections
-from partitions.server.host.stalled_clients import ConnectionProgress, StallDetector
+from partitions.server.host.stalled_clients import ConnectionProgress, StallDetector, progress_of
 from partitions.server.host.tls import ClientTls
 from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
@@ -23,11 +23,16 @@ from raftlog.boundary import boundary_of
 from raftlog.errors import PeerFault
 from raftlog.host import Complaints, Stream, TrioReactor
 from raftlog.host.accepting import accept
+from raftlog.host.reactor import Wake
 from raftlog.host.stream import RunPass
+from raftlog.system.tcp_counts import traffic_of
 
 HANGUP_CHECK_S = 0.25
 """How often a socket that is not being read is polled for a disconnect, on operating systems that
 do not report one as an event."""
+LINGER_S = 30.0
+"""How long a client that has closed its direction may wait for its last responses. It is the
+default `request.timeout.ms` of clients."""
 
 
 class Pump:
@@ -115,7 +120,9 @@ class AcceptedConnection:
         "_connections",
         "_descriptor",
         "_hangups",
+        "_lingering",
         "_pump",
+        "_sock",
         "_pumping",
         "session",
         "stream",
@@ -132,7 +139,9 @@ class AcceptedConnection:
         self._complaints = shared.complaints
         self._connections = shared.connections
         self._descriptor = sock.fileno()
+        self._sock = sock
         self._hangups = hangups
+        self._lingering: Wake | None = None
         self._pump = shared.pump
         self._pumping = False
         self.session = make_session(self._on_output)
@@ -151,6 +160,8 @@ class AcceptedConnection:
     def _on_sent(self, size: int) -> None:
         self.session.sent(size)
         self._connections.sent(self)
+        if self._lingering is not None:
+            self._lingering.set()
         if self.stream.paused and self.session.wants_read:
             self._resume()
 
@@ -169,6 +180,14 @@ class AcceptedConnection:
         except Exception as error:
             self.session.broken("connection", error)
         self.pump_guarded()
+
+    async def linger(self) -> None:
+        """Wait until the last responses are sent to a client that has closed its direction."""
+        self._lingering = sent = Wake()
+        self._hung_up()
+        with trio.move_on_after(LINGER_S):
+            while self.session.unsent_bytes or self.statistics().in_flight:
+                await sent.wait()
 
     def consume(self, view: memoryview) -> tuple[int, int]:
         """Handle the complete requests in `view`; return (bytes used, bytes needed).
@@ -198,16 +217,12 @@ class AcceptedConnection:
 
     def progress(self) -> ConnectionProgress:
         """Return the counts by which `stalled_clients` decides whether the client has stalled."""
+        return progress_of(self.session, self._traffic)
+
+    def _traffic(self) -> tuple[int, int]:
         now = self.session.statistics()
-        return ConnectionProgress(
-            now.requests,
-            now.granted_bytes,
-            now.received_bytes + self.stream.kept_bytes,
-            now.unsent_bytes,
-            now.sent_bytes,
-            self.session.wants_read,
-            self.session.address,
-        )
+        own_counts = now.sent_bytes, now.received_bytes + self.stream.kept_bytes
+        return traffic_of(self._sock) or own_counts
 
     def close(self, reason: str) -> None:
         """Log the reason, cancel the pending requests, and close the client's socket."""
@@ -324,7 +339,7 @@ class KafkaListener:
             forget = self._shared.connections.watch(connection)
             forget_too = self._shared.stalls.watch(connection)
             try:
-                await connection.stream.run(connection.consume)
+                await connection.stream.run(connection.consume, connection.linger)
             finally:
                 forget()
                 forget_too()

@@ -2,8 +2,13 @@
 
 A client holds memory if it stops in the middle of sending a request, or does not read its
 responses. That does no harm while there is free memory. When others wait, the client must transfer
-`BYTES_MIN` between two periodic checks, or it is closed. This limits how long one connection can
-delay others.
+`BYTES_MIN` from one periodic check to the next. This limits how long one connection can delay
+others.
+
+The bytes are those that the kernel has received, or got acknowledged. Our own writes say little: a
+socket's buffer holds megabytes, and takes more only when a third of it is free. TCP moves bytes in
+bursts too, so what a client has transferred beyond the minimum is its *credit* for later checks, up
+to a bound. It is closed when that is used up. Time in which the broker does not read costs nothing.
 """
 
 from __future__ import annotations
@@ -13,6 +18,7 @@ from typing import NamedTuple, Protocol
 
 from partitions.api import ByteBudget
 from partitions.server.request_budget import RequestBudget
+from partitions.server.session import KafkaSession
 from raftlog.boundary import PeriodicTask
 from raftlog.seams import Reactor
 
@@ -23,6 +29,13 @@ this many bytes between two checks, which are 2 s apart.
 
 That is 33 KB/s, so a request of 100 MiB holds its memory for 53 minutes in the worst case.
 """
+FIRST_CREDIT_MIN = BYTES_MIN // 2
+"""A client's first credit is what it has transferred so far, but at least this."""
+REQUEST_CREDIT_MAX = 3 * BYTES_MIN // 2
+"""Enough for one check without any bytes, as when a packet is retransmitted."""
+RESPONSE_CREDIT_MAX = 8 * BYTES_MIN
+"""A client reads from its own socket buffer unseen. Linux asks for more only when a sixteenth of
+that buffer is free, which is 384 KiB of the usual maximum."""
 UNSENT_BYTES_MIN = BYTES_MIN
 """While the broker's memory for responses is short, a slow client is closed only if it has at
 least this many bytes of unsent responses. Once that memory is completely used up, any amount is
@@ -36,13 +49,34 @@ class ConnectionProgress(NamedTuple):
     requests: int
     """Requests so far. If two measurements agree, the client has completed none in between."""
     granted: int
-    """Bytes of memory reserved for the request that is still arriving, or 0."""
+    """The size of the request that is still arriving if it holds memory, or 0."""
     received: int
     unsent: int
     sent: int
     reads: bool
     """False while the broker has paused reading from the connection."""
     address: str = ""
+    paused_us: int = 0
+    """See `KafkaSession.paused_us`."""
+
+
+def progress_of(
+    session: KafkaSession, traffic: Callable[[], tuple[int, int]]
+) -> ConnectionProgress:
+    """Measure a connection. `traffic` returns the kernel's counts of sent and received bytes, and
+    is only called if the connection holds memory."""
+    now = session.statistics()
+    sent, received = traffic() if now.granted_bytes or now.unsent_bytes else (0, 0)
+    counts = now.requests, now.granted_bytes, received, now.unsent_bytes, sent
+    return ConnectionProgress(*counts, session.wants_read, session.address, session.paused_us())
+
+
+class _Check(NamedTuple):
+    """A connection's counts at one check, and its credits in bytes."""
+
+    progress: ConnectionProgress
+    request_credit: int
+    response_credit: int
 
 
 class WatchedConnection(Protocol):
@@ -68,11 +102,11 @@ class StallDetector:
         check_us: int = CHECK_US,
     ) -> None:
         """`requests` and `responses` are the broker's memory budgets for each. Connections are
-        examined every `check_us`, so a stalled one is closed after one to two such intervals."""
+        examined every `check_us`."""
         self._requests = requests
         self._responses = responses
         self._check_us = check_us
-        self._before: dict[WatchedConnection, ConnectionProgress | None] = {}
+        self._before: dict[WatchedConnection, _Check | None] = {}
         """Each connection's counts at the previous check. The value is None if the connection was
         opened since, or if nobody was waiting for memory then."""
         self._task = PeriodicTask(reactor, "stalled connections", self._check)
@@ -89,25 +123,36 @@ class StallDetector:
         self._before.pop(connection, None)
 
     def _check(self) -> None:
-        requests_contended, responses_contended = (
-            self._requests.is_contended,
-            self._responses.is_contended,
-        )
+        is_contended = self._requests.is_contended or self._responses.is_contended
         for connection, before in list(self._before.items()):
-            now = connection.progress() if requests_contended or responses_contended else None
-            reason = None
-            if before is not None and now is not None:
-                requests = requests_contended and self._requests.delays_others(
-                    now.address, now.granted
-                )
-                reason = _stall(before, now, requests=requests, least=self._least(now.address))
-            if reason is None:
-                self._before[connection] = now
-            else:
+            now = self._measure(connection.progress(), before) if is_contended else None
+            self._before[connection] = now
+            if before and now and min(now.request_credit, now.response_credit) < 0:
                 del self._before[connection]
+                reason = _reason(before.progress, now)
                 connection.close(f"{reason} in {self._check_us / 1e6:g} s while others wait")
         if self._before:
             self._task.after(self._check_us)
+
+    def _measure(self, now: ConnectionProgress, last: _Check | None) -> _Check:
+        """Compute a connection's credits. Each begins anew unless the connection has held memory
+        since the last check, and others wait for that."""
+        request, response = max(FIRST_CREDIT_MIN, now.received), max(FIRST_CREDIT_MIN, now.sent)
+        if last is not None and (now.granted or now.unsent):
+            before = last.progress
+            delays = self._requests.delays_others(now.address, now.granted)
+            if delays and before.granted and now.granted and before.requests == now.requests:
+                read_us = max(0, self._check_us - (now.paused_us - before.paused_us))
+                due = BYTES_MIN * read_us // self._check_us
+                request = last.request_credit + now.received - before.received - due
+            unsent, least = min(before.unsent, now.unsent), self._least(now.address)
+            holds_responses = least is not None and unsent >= least
+            # Reading is paused because the client reads no responses, so the connection would hold
+            # the memory of its requests forever.
+            holds_requests = delays and unsent and not now.reads
+            if (holds_responses or holds_requests) and now.sent - before.sent < before.unsent:
+                response = last.response_credit + now.sent - before.sent - BYTES_MIN
+        return _Check(now, min(request, REQUEST_CREDIT_MAX), min(response, RESPONSE_CREDIT_MAX))
 
     def _least(self, address: str) -> int | None:
         """Return how many bytes of unsent responses a connection from `address` must hold to be
@@ -121,28 +166,11 @@ class StallDetector:
         return 1 if self._responses.is_full(address) else UNSENT_BYTES_MIN
 
 
-def _stall(
-    before: ConnectionProgress, now: ConnectionProgress, *, requests: bool, least: int | None
-) -> str | None:
-    """Compare two samples of a connection's byte counts, and return the reason to close it as
-    stalled, or None.
-
-    `requests` is True if other connections wait for the memory that its request holds. If they wait
-    for memory for responses, `least` is the number of unsent bytes from which this connection is
-    blamed for that; otherwise it is None.
-    """
-    received, sent = now.received - before.received, now.sent - before.sent
-    same_frame = before.granted and now.granted and before.requests == now.requests
-    if requests and same_frame and now.reads and received < BYTES_MIN:
+def _reason(before: ConnectionProgress, check: _Check) -> str:
+    now = check.progress
+    if check.request_credit < 0:
         return (
             f"a request of {now.granted} bytes holds memory (queued.max.request.bytes), "
-            f"and {received} bytes of it were received"
+            f"and {now.received - before.received} bytes of it were received"
         )
-    unsent = min(before.unsent, now.unsent)
-    holds_responses = least is not None and unsent >= least
-    # Reading is paused because the client reads no responses, so the connection would hold the
-    # memory of its requests forever.
-    holds_requests = requests and unsent and not now.reads
-    if (holds_responses or holds_requests) and sent < min(BYTES_MIN, before.unsent):
-        return f"{sent} of {before.unsent} bytes of responses were read by the client"
-    return None
+    return f"{now.sent - before.sent} of {before.unsent} bytes of responses were read by the client"

@@ -72,11 +72,11 @@ def test_a_whole_frame_is_counted_while_it_is_open(
 def test_who_gets_no_space_is_not_read_from_until_there_is(
     services: FakeServices, replica: FakeReplica
 ) -> None:
-    request_budget = RequestBudget(1 << 20)  # ordinary frames have 192 KiB
+    request_budget = RequestBudget(1 << 20)  # one address has 480 KiB of ordinary frames
     first, second, small = [Client(services, request_budget=request_budget) for _ in range(3)]
-    one, two = large(first, 150 * KIB), large(second, 150 * KIB)
+    one, two = large(first, 300 * KIB), large(second, 300 * KIB)
     first.feed(one[:100])
-    assert second.feed(two[:100]) == (0, len(two))
+    assert second.feed(two[:100]) == (0, 101)
     assert not second.session.wants_read
     assert second.feed(two[:100]) == (0, 0), "offered again, nothing is asked again"
     small.ask(60, 0, CLUSTER.DescribeClusterRequest())
@@ -96,7 +96,7 @@ def test_a_connection_that_ends_takes_nothing_with_it(
 ) -> None:
     request_budget = RequestBudget(1 << 20)
     clients = [Client(services, request_budget=request_budget) for _ in range(3)]
-    frames = [large(client, 150 * KIB) for client in clients]
+    frames = [large(client, 300 * KIB) for client in clients]
     for client, frame in zip(clients, frames, strict=True):
         client.send(0, 9, produce(("t", 0, batch())))
         client.feed(frame[:100])
@@ -121,7 +121,7 @@ def test_a_connection_that_ends_takes_nothing_with_it(
 def test_over_the_bound_each_connection_has_one_request_open(
     services: FakeServices, replica: FakeReplica
 ) -> None:
-    request_budget = RequestBudget(1 << 20)  # 256 KiB unanswered
+    request_budget = RequestBudget(2 << 20)  # 256 KiB unanswered
     busy, other = (
         Client(services, request_budget=request_budget),
         Client(services, request_budget=request_budget),
@@ -252,7 +252,7 @@ def check_held(request_budget: RequestBudget, hosts: list[Host]) -> None:
     """All that hosts hold is counted, but for parts of lengths; and the sum has its bound."""
     granted, counted, _ = request_budget.statistics()
     assert sum(len(host.held) for host in hosts) <= granted + counted + 3 * len(hosts)
-    assert granted <= LIMIT // 4  # the shares of small and ordinary frames
+    assert granted <= LIMIT - request_budget.unanswered_max
     beyond = READ_BYTES + 2 * CONTENDED_READ_BYTES * len(hosts)
     assert counted <= request_budget.unanswered_max + beyond
 

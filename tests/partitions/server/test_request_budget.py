@@ -15,6 +15,7 @@ from partitions.server.request_budget import (
     SMALL_BYTES,
     RequestBudget,
 )
+from partitions.server.upload_speed import BEST, NEW, PROVEN, STEP_BYTES
 
 MIB = 1024 * 1024
 LIMIT = 256 * MIB
@@ -29,19 +30,29 @@ class Frame:
         self.budget = budget
         self.address = address or f"address {id(self)}"
         self.size = size
-        self.has_space = budget.acquire(self, size)
-        self.waits = not self.has_space
+        self.request = budget.acquire(self, size, 0)
+        self.has_left = False
+
+    @property
+    def has_space(self) -> bool:
+        return not self.has_left and self.request.reserved == self.size
+
+    @property
+    def waits(self) -> bool:
+        return not self.has_left and not self.has_space
 
     def granted(self) -> None:
-        assert self.waits, "granted twice"
-        self.has_space, self.waits = True, False
+        assert not self.has_left
+
+    def step(self, rating: int) -> bool:
+        """Ask for twice as much, unless it has all or has asked already."""
+        if asks := self.waits and not self.request.step:
+            self.budget.extend(self.request, max(STEP_BYTES, 2 * self.request.reserved), rating)
+        return asks
 
     def leave(self) -> None:
-        if self.waits:
-            self.budget.cancel(self, self.size)
-        else:
-            self.budget.release(self.size, self.address)
-        self.has_space = self.waits = False
+        self.has_left = True
+        self.budget.release(self.request)
 
 
 def test_space_is_given_in_the_order_of_asking() -> None:
@@ -91,11 +102,11 @@ def test_a_frame_larger_than_its_share_passes_alone() -> None:
     assert second.has_space
 
 
-def test_one_address_holds_no_more_than_half_and_others_get_in_at_once() -> None:
+def test_one_address_leaves_half_a_share_and_others_get_in_at_once() -> None:
     budget = RequestBudget(LIMIT)
     slow = [Frame(budget, ORDINARY_BYTES, "slow") for _ in range(100)]
-    assert sum(frame.has_space for frame in slow) == 12, "24 of 48 MiB"
-    others = [Frame(budget, ORDINARY_BYTES, f"other {n % 3}") for n in range(12)]
+    assert sum(frame.has_space for frame in slow) == 60, "half of 16 MiB, and a loan of 112"
+    others = [Frame(budget, ORDINARY_BYTES, f"other {n % 3}") for n in range(4)]
     assert all(frame.has_space for frame in others)
     assert not budget.delays_others("other 1", ORDINARY_BYTES), "slow waits for itself"
     assert budget.delays_others("slow", ORDINARY_BYTES)
@@ -106,7 +117,7 @@ def test_one_address_holds_no_more_than_half_and_others_get_in_at_once() -> None
 
 def test_addresses_get_space_in_turn() -> None:
     budget = RequestBudget(LIMIT)
-    held = [Frame(budget, ORDINARY_BYTES) for _ in range(24)]
+    held = [Frame(budget, ORDINARY_BYTES) for _ in range(64)]
     many = [Frame(budget, ORDINARY_BYTES, "many") for _ in range(50)]
     few = [Frame(budget, ORDINARY_BYTES, "few") for _ in range(2)]
     for frame in held[:4]:
@@ -144,42 +155,111 @@ def test_little_is_read_ahead_while_anybody_waits() -> None:
 
 def test_more_back_than_was_given_is_a_bug() -> None:
     budget = RequestBudget(LIMIT)
+    frame = Frame(budget, 10)
+    frame.leave()
     with pytest.raises(AssertionError):
-        budget.release(10, "a")
+        frame.leave()
+
+
+def test_the_largest_request_gets_back_what_was_lent() -> None:
+    budget = RequestBudget(128 * MIB)
+    crowd = [Frame(budget, MIB) for _ in range(64)]
+    large = Frame(budget, 8 * MIB)
+    assert large.has_space, "not all of the share is lent"
+    large.leave()
+    largest = Frame(budget, 100 * MIB)
+    assert budget.delays_others(crowd[0].address, MIB)
+    for _ in range(56):
+        assert largest.waits
+        crowd.append(Frame(budget, MIB))
+        crowd.pop(0).leave()
+    assert largest.has_space
+
+
+def test_early_grants_leave_the_queue_every_fourth_turn() -> None:
+    budget = RequestBudget(LIMIT)
+    held, slow, early = [[Frame(budget, MIB) for _ in range(count)] for count in (128, 3, 9)]
+    for frame in early * 4:
+        frame.step(NEW)
+    for frame in held[:8]:
+        frame.leave()
+    assert [frame.has_space for frame in slow] == [True, True, False]
+    assert sum(frame.has_space for frame in early) == 6
+
+
+def test_a_fast_client_does_not_use_up_the_turn_of_its_address() -> None:
+    budget = RequestBudget(LIMIT)
+    held = [Frame(budget, MIB) for _ in range(128)]
+    slow, _, fast = [Frame(budget, MIB, address) for address in "aba"]
+    while fast.step(BEST):
+        pass
+    assert fast.has_space
+    fast.leave()
+    held[0].leave()
+    assert slow.has_space
+
+
+@pytest.mark.parametrize("rating", [NEW, PROVEN, BEST - 1])
+def test_no_crowd_takes_what_is_kept_for_a_better_rating(rating: int) -> None:
+    budget = RequestBudget(128 * MIB)
+    crowd = [Frame(budget, 100_000) for _ in range(1500)]
+    while sum(frame.step(rating) for frame in crowd):
+        pass
+    fast = Frame(budget, ORDINARY_BYTES)
+    while fast.step(rating + 1):
+        pass
+    assert fast.has_space
+    assert crowd[-1].waits
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_fast_clients_all_finish_although_no_grant_comes_back(seed: int) -> None:
+    random, budget = Random(seed), RequestBudget(32 * MIB)
+    for _ in range(16):
+        Frame(budget, MIB)
+    frames = [Frame(budget, random.randint(100_000, ORDINARY_BYTES)) for _ in range(100)]
+    while frames:
+        frame = random.choice([each for each in frames if not each.request.step])
+        if not frame.step(BEST):
+            frames.remove(frame)
+            frame.leave()
+        assert budget.statistics().granted_bytes <= 24 * MIB
 
 
 SIZES = (1, 100, SMALL_BYTES, SMALL_BYTES + 1, MIB, ORDINARY_BYTES, 3 * MIB, 40 * MIB, 100 * MIB)
 
 
-def check(frames: list[Frame], address: str, half: int) -> Frame | None:
-    """The first of the address that waits, if its address may have more."""
-    mine = [f for f in frames if f.address == address]
-    granted = [f for f in mine if f.has_space]
-    used = sum(f.size for f in granted)
-    assert used <= half or len(granted) == 1
-    waiting = mine[len(granted) :]
-    assert all(f.waits for f in waiting), "overtaken by one of its own address"
-    return waiting[0] if waiting and (not used or used + waiting[0].size <= half) else None
+def check(frames: list[Frame], kind: int) -> int:
+    """Return the granted bytes of a size class, in which nobody has overtaken its own address."""
+    mine = [f for f in frames if (f.size > SMALL_BYTES) + (f.size > ORDINARY_BYTES) == kind]
+    for address in "abc":
+        waits = [
+            f.waits for f in mine if f.address == address and (f.waits or f.request.is_granted)
+        ]
+        assert waits == sorted(waits) or kind == 1, "only steps lead to early grants"
+    return sum(f.size for f in mine if f.request.is_granted)
 
 
 @given(st.integers(0, 2**32))
 def test_it_agrees_with_a_list_and_always_moves(seed: int) -> None:
     random = Random(seed)
-    budget, limit = RequestBudget(LIMIT), LIMIT
-    shares = {0: limit // 16, 1: 3 * limit // 16, 2: limit // 2}
+    part = random.choice((2, 16)) * MIB
+    budget, sizes = RequestBudget(16 * part), [size for size in SIZES if size <= 8 * part]
     frames: list[Frame] = []
     for _ in range(120):
-        if frames and random.random() < 0.45:
+        if frames and random.random() < 0.3:
             frames.pop(random.randrange(len(frames))).leave()
         else:
-            frames.append(Frame(budget, random.choice(SIZES), random.choice("abc")))
-        for kind, share in shares.items():
-            mine = [f for f in frames if (f.size > SMALL_BYTES) + (f.size > ORDINARY_BYTES) == kind]
-            used = sum(f.size for f in mine if f.has_space)
-            assert used <= share
-            heads = [head for address in "abc" if (head := check(mine, address, share // 2))]
-            assert not heads or any(used + f.size > share for f in heads), "there is space"
-        assert budget.is_contended == any(f.waits for f in frames)
+            frames.append(Frame(budget, random.choice(sizes), random.choice("abc")))
+        for frame in frames:
+            frame.step(random.randint(0, BEST))
+        small, ordinary, large = [check(frames, kind) for kind in range(3)]
+        steps = sum(f.request.reserved for f in frames if not f.request.is_granted)
+        assert small <= part
+        assert max(part, ordinary) + large <= 9 * part
+        assert steps <= 4 * part
+        assert budget.statistics().granted_bytes == small + ordinary + large + steps
+        assert budget.is_contended == any(f.request.is_queued for f in frames)
     while frames:  # whoever has space finishes: then all do
         done = next(f for f in frames if f.has_space)
         frames.remove(done)

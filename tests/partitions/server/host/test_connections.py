@@ -11,6 +11,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 import trio
+import trio.testing
 from structlog.testing import capture_logs
 
 from metadata.cluster.decisions.quotas import CONNECTION_CREATION_RATE, PRODUCER_BYTE_RATE
@@ -207,6 +208,33 @@ async def test_a_client_that_leaves_while_it_has_to_wait_frees_its_connection() 
         assert len(services.timeouts) == 0
 
 
+@pytest.mark.parametrize("is_followed", [False, True])
+async def test_a_write_before_a_half_close_is_answered(is_followed: bool) -> None:
+    services, codec = FakeServices(), wire.WireClient("test")
+    (replica,) = services.add_topic("t")
+    frames = codec.ask(0, 9, produce(("t", 0, batch())))
+    if is_followed:
+        frames += codec.ask(1, 11, fetch(("t", 0, 1), max_wait=3_600_000))
+    async with serving(ConnectionLimits(9, 9, 10**10), services) as (_, port):
+        async with await trio.open_tcp_stream("127.0.0.1", port) as stream:
+            await stream.send_all(frames)
+            await stream.send_eof()
+            while not replica.batches:
+                await trio.lowlevel.checkpoint()
+            await trio.testing.wait_all_tasks_blocked()
+            replica.commit()
+            ((_, response),) = codec.receive(b"".join([data async for data in stream]))
+    assert response.responses[0].partition_responses[0].error_code == 0
+
+
+def test_a_client_that_waits_for_memory_is_not_idle() -> None:
+    reactor, waiting = VirtualReactor(1), FakeConnection()
+    waiting.statistics = lambda: SessionStatistics(0, 0, 0, 0, 0, lacks_memory=True)
+    ServerConnections(reactor.process("broker"), ConnectionLimits(9, 9, IDLE_US)).watch(waiting)
+    reactor.run_until(reactor.now_us() + 10 * IDLE_US)
+    assert not waiting.reason
+
+
 def test_a_shorter_idle_time_counts_at_once() -> None:
     reactor = VirtualReactor(1)
     connections = ServerConnections(reactor.process("broker"), ConnectionLimits(9, 9, 10**10))
@@ -260,8 +288,10 @@ async def test_connections_beyond_a_limit_are_closed_at_once_and_others_serve_on
         (b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", "this looks like TLS"),
         (b"\x7f\xff\xff\xff" + b"x" * 1000, "larger than socket.request.max.bytes"),
         (b"\x00\x00\x00\x14" + b"\x7f" * 20, "is not served"),
+        (b"PROXY TCP4 10.0.0.1 10.0.0.2 5000 9092\r\n", "PROXY protocol"),
+        (b"\r\n\r\n\x00\r\nQUIT\n\x20\x00\x00\x00", "PROXY protocol"),
     ],
-    ids=["a broker's hello", "http", "tls", "huge frame", "unknown api"],
+    ids=["a broker's hello", "http", "tls", "huge frame", "unknown api", "proxy 1", "proxy 2"],
 )
 async def test_who_is_no_kafka_client_is_closed_with_one_helpful_line(
     sent: bytes, reason: str

@@ -13,6 +13,7 @@ from partitions.api import ByteBudget
 from partitions.server import RequestBudget
 from partitions.server.host.connections import ConnectionLimits
 from partitions.server.host.stalled_clients import BYTES_MIN, ConnectionProgress, StallDetector
+from raftlog.system.tcp_counts import has_tcp_counts
 from raftlog.testing.reactor import VirtualReactor
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.server.host.test_connections import ask_versions, ended, serving
@@ -33,7 +34,7 @@ class Connection:
 
     def __init__(self, now: ConnectionProgress, **step: int) -> None:
         self.now = now
-        self.step = step
+        self.step = {"paused_us": 0 if now.reads else CHECK_US, **step}
         self.reason = ""
 
     def progress(self) -> ConnectionProgress:
@@ -64,14 +65,14 @@ def closed(connection: Connection, *, requests: bool, responses: bool) -> bool:
     ("connection", "for_requests", "for_responses"),
     [
         (lambda: Connection(MIDDLE), True, False),
-        (lambda: Connection(MIDDLE, received=BYTES_MIN - 1), True, False),
+        (lambda: Connection(MIDDLE, received=BYTES_MIN // 2 - 1), True, False),
         (lambda: Connection(MIDDLE, received=BYTES_MIN), False, False),
         (lambda: Connection(MIDDLE, requests=1), False, False),
         (lambda: Connection(MIDDLE._replace(reads=False)), False, False),
         (lambda: Connection(MIDDLE._replace(reads=False, unsent=5)), True, False),
         (lambda: Connection(IDLE), False, False),
         (lambda: Connection(FULL), True, True),
-        (lambda: Connection(FULL, sent=BYTES_MIN - 1), True, True),
+        (lambda: Connection(FULL, sent=BYTES_MIN // 2 - 1), True, True),
         (lambda: Connection(FULL, sent=BYTES_MIN), False, False),
         (lambda: Connection(FULL._replace(reads=True)), False, True),
         (lambda: Connection(FULL._replace(unsent=5, reads=True)), False, False),
@@ -98,12 +99,53 @@ def test_who_is_closed(connection: object, for_requests: bool, for_responses: bo
     assert closed(connection(), requests=False, responses=True) == for_responses
 
 
+def checks_survived(connection: Connection, field: str, bursts: list[int]) -> int:
+    reactor, request_budget = VirtualReactor(1), RequestBudget(1000)
+    request_budget.hold(1000)
+    StallDetector(reactor.process("b"), request_budget, ByteBudget(100), CHECK_US).watch(connection)
+    for number, burst in enumerate(bursts):
+        connection.now = connection.now._replace(**{field: getattr(connection.now, field) + burst})
+        reactor.run_until(reactor.now_us() + CHECK_US + 10)
+        if connection.reason:
+            return number
+    return len(bursts)
+
+
+@pytest.mark.parametrize(("now", "field", "gap"), [(MIDDLE, "received", 1), (FULL, "sent", 8)])
+def test_bursts_count_for_a_bounded_time(now: ConnectionProgress, field: str, gap: int) -> None:
+    enough = ([(gap + 1) * BYTES_MIN] + [0] * gap) * 10
+    assert checks_survived(Connection(now), field, enough) == len(enough)
+    assert checks_survived(Connection(now), field, [1 << 30] * 2 + [0] * 20) == 2 + gap
+    assert checks_survived(Connection(now), field, [BYTES_MIN * 9 // 10] * 20) < 12
+
+
+def test_only_the_time_in_which_the_broker_reads_counts() -> None:
+    bursts = [BYTES_MIN // 4] * 20
+    assert (
+        checks_survived(Connection(MIDDLE, paused_us=CHECK_US * 3 // 4), "received", bursts) == 20
+    )
+    assert checks_survived(Connection(MIDDLE, paused_us=CHECK_US // 2), "received", bursts) < 5
+
+
+@pytest.mark.skipif(not has_tcp_counts(), reason="the system does not count a connection's bytes")
+async def test_what_lies_in_our_socket_buffer_is_not_progress() -> None:
+    services = FakeServices()
+    services.add_topic("t", 1000)
+    async with serving(AMPLE, services) as (connections, port):
+        async with await trio.open_tcp_stream("127.0.0.1", port) as stream:
+            await stream.send_all(metadata_request() * 300)
+            while not services.response_budget.used:
+                await trio.lowlevel.checkpoint()
+            (connection,) = connections._seen
+            assert 0 < connection.progress().sent < connection.statistics().sent_bytes
+
+
 def test_who_waits_for_his_own_address_ends_nobody_elses_request() -> None:
     reactor = VirtualReactor(1)
     request_budget = RequestBudget(1 << 20)
     greedy = [Session("greedy"), Session("greedy")]
-    assert request_budget.acquire(greedy[0], 90 << 10)
-    assert not request_budget.acquire(greedy[1], 90 << 10), "96 KiB are half"
+    assert request_budget.acquire(greedy[0], 250 << 10, 0).is_granted
+    assert not request_budget.acquire(greedy[1], 250 << 10, 0).is_granted, "it may have 480 KiB"
     stalls = StallDetector(reactor.process("broker"), request_budget, ByteBudget(100), CHECK_US)
     slow, cause = [
         Connection(MIDDLE._replace(granted=90 << 10, address=address))
@@ -168,14 +210,14 @@ async def test_space_moves_on_from_those_who_stop() -> None:
         async with serving(AMPLE, request_budget=request_budget) as (connections, port):
             streams = [await trio.open_tcp_stream("127.0.0.1", port) for _ in range(3)]
             for stream in streams:
-                await half(stream, 180 * 1024)
+                await half(stream, 300 * 1024)
             for stream in streams[:2]:  # the last has space then, and nobody waits for it
                 assert await ended(stream)
                 await ask_versions_anew(port)
             while connections.present > 1:
                 await trio.lowlevel.checkpoint()
             assert request_budget.statistics().waiting == 0
-            assert request_budget.statistics().granted_bytes == 180 * 1024 + 4
+            assert request_budget.statistics().granted_bytes == 300 * 1024 + 4
             for stream in streams:
                 await stream.aclose()
             while connections.present:
