@@ -145,6 +145,7 @@ MEANINGS: Final = {
     "unfenced-producer": "a producer committed after another had taken its transactional id",
     "unreadable-partition": "no broker served a record, although intact replicas should have it",
     "unreplicated-write": "an entry was committed that no majority of the voters has",
+    "starved-client": "a fast client waited for slow ones, or a slow one was not served",
     "stranded-store": "the store did not follow the voters of the metadata quorum",
     "two-may-stop": "the hooks of two containers were both told that they may stop",
     "flapping-leaders": "leaderships kept moving during one fault, or moved where nobody gained",

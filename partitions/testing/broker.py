@@ -16,13 +16,14 @@ from metadata.settings import BrokerSettings, load_settings
 from partitions.broker.broker import Broker, BrokerHost
 from partitions.broker.control_plane import Addresses
 from partitions.broker.descriptor_budget import STORAGE, divide
+from partitions.server.host.stalled_clients import StallDetector
 from partitions.server.request_budget import RequestBudget
 from partitions.storage import FileLimits
 from partitions.storage.compaction.compact import attempt
 from partitions.storage.compaction.job import CompactionFailure, CompactionJob, CompactionResult
 from partitions.testing.mesh import SimMesh
 from partitions.testing.object_store import MemoryBucket, MemoryObjectStore
-from partitions.testing.serving import ServerConnection
+from partitions.testing.serving import LinkedConnection, ServerConnection
 from partitions.testing.tasks import Promise
 from partitions.testing.world import KAFKA_PORT, LISTENER, PEER_PORT, SimWorld, host_of, node_of
 from raftlog.addresses import split
@@ -285,6 +286,8 @@ class SimBroker:
             file_limits=self._limit_descriptors(settings, len(properties.voters)),
         )
         broker = self.broker = Broker(settings, properties, host)
+        self._stalls = StallDetector(process, self._request_budget, broker.sessions.response_budget)
+        self.linked: list[LinkedConnection] = []
         mesh.events = broker
         broker.engine.on_bad_message = self._bad_message
         self.on_start(self)
@@ -452,9 +455,11 @@ class SimBroker:
         assert process is not None
         self._connections += 1
         services, number = self.broker.sessions, self._connections
-        ServerConnection(
-            self._world, process, self.node, stream, services, self._request_budget, number
-        )
+        given = self._world, process, self.node, stream, services, self._request_budget, number
+        if stream.peer.address in self._world.client_links:
+            self.linked.append(LinkedConnection(self._stalls, *given))
+        else:
+            ServerConnection(*given)
 
     def _bad_message(self, group: int, sender: ReplicaId, fault: PeerFault) -> None:
         self._world.bad_messages.append((self.address, f"group {group}, from {sender}: {fault}"))

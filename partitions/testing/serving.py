@@ -6,9 +6,11 @@ from __future__ import annotations
 from typing import Any
 
 from partitions.api import SessionServices
+from partitions.server.host.stalled_clients import ConnectionProgress, StallDetector, progress_of
 from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
 from partitions.server.session import KafkaSession
+from partitions.testing.client_links import ClientLink, Pipe
 from partitions.testing.world import LISTENER, SimWorld
 from raftlog.testing.reactor import VirtualProcess
 from raftlog.testing.streams import Stream, StreamReset
@@ -46,10 +48,13 @@ class ServerConnection:
         self._node = node
         self._received = bytearray()
         self._pumping = False
+        self._budget = request_budget
+        self._link = world.client_links.get(stream.peer.address, ClientLink())
+        host = self._link.host or f"client{stream.peer.address}"
         self._session = KafkaSession(
             services,
             connection_id=number,
-            peer=f"client{stream.peer.address}:{number}",
+            peer=f"{host}:{number}",
             listener=LISTENER,
             limits=SessionLimits(),
             request_budget=request_budget,
@@ -88,3 +93,57 @@ class ServerConnection:
         self._session.hung_up()
         self._pump()
         self._session.close()
+
+
+class LinkedConnection(ServerConnection):
+    """The connection of a client with a `ClientLink`. Like a real one, it reads only what the
+    session asks for, and is closed if it stalls."""
+
+    def __init__(self, stalls: StallDetector, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self._requests = Pipe(self._process, self._link, self._pump)
+        self._responses = Pipe(self._process, self._link, self._pump)
+        self._needed = self._sent = 0
+        self._stream.on_item = self._requests.write
+        stalls.watch(self)
+
+    @property
+    def held_bytes(self) -> int:
+        return len(self._received)
+
+    def progress(self) -> ConnectionProgress:
+        return progress_of(self._session, lambda: (self._responses.arrived, self._requests.arrived))
+
+    def close(self, reason: str) -> None:
+        self._session.close(reason)
+        self._stream.close()
+        self._received.clear()
+
+    def _pump(self) -> None:
+        self._pumping = False
+        session, held = self._session, self._received
+        self._write()
+        while session.wants_read:
+            held += self._requests.read(
+                self._needed - len(held) if held else self._budget.read_bytes
+            )
+            if not held or len(held) < self._needed:
+                break
+            used, needed = session.consume(memoryview(held))
+            del held[:used]
+            # After a pause, the session gets the same bytes again before any more are read.
+            self._needed = needed if held and session.wants_read else 0
+            self._write()
+        if session.close_reason is not None:
+            self.close(session.close_reason)
+
+    def _write(self) -> None:
+        pipe, buffer_bytes = self._responses, self._link.buffer_bytes
+        if output := b"".join(self._session.take_output()):
+            pipe.write(output)
+        if arrived := pipe.read(buffer_bytes):
+            self._stream.send(arrived)
+        # As on Linux, a full socket takes more only when a third of its buffer is free.
+        if self._sent < pipe.written and self._sent - pipe.arrived <= buffer_bytes * 2 // 3:
+            before, self._sent = self._sent, min(pipe.written, pipe.arrived + buffer_bytes)
+            self._session.sent(self._sent - before)

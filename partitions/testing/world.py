@@ -7,6 +7,7 @@ from random import Random
 
 from crc32c import crc32c
 
+from partitions.testing.client_links import ClientLink
 from partitions.testing.object_store import MemoryBucket
 from raftlog.testing.network import VirtualNetwork
 from raftlog.testing.reactor import VirtualReactor
@@ -36,6 +37,8 @@ class SimWorld:
         self.streams: StreamNetwork[bytes] = StreamNetwork(
             self.reactor, self.network, give_up_us=GIVE_UP_US
         )
+        self.client_links: dict[int, ClientLink] = {}
+        """By address, the clients that have a bandwidth and socket buffers."""
         self.trace = Trace(whole=whole_trace)
         self.bucket = MemoryBucket(self.reactor)
         """The cluster's object store, whatever URL the brokers are configured with."""
