@@ -11,7 +11,7 @@ CONSTRAINTS ?= constraints.txt
 INSTALL = QUORATE_COMPILED=0 PIP_CONSTRAINT=$(CONSTRAINTS) PIP_BUILD_CONSTRAINT=$(CONSTRAINTS) $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable
 SWARM   = -m cli.main jepsen simulate --scenario swarm --time-limit $(or $(MINUTES),10)m $(if $(SEED),--seed $(SEED))
 
-.PHONY: quorum compiled compiled-test quick test guards verify fix generate constraints unit sim mutants brokers-sim swarm live soak fuzz rolling matrix groups-soak interop jepsen bench endurance clean
+.PHONY: quorum compiled compiled-test quick test guards verify fix generate docs constraints unit sim mutants brokers-sim swarm live soak fuzz rolling matrix groups-soak interop jepsen bench endurance clean
 .DELETE_ON_ERROR:
 
 quorum: $(VENV)/.installed$(if $(findstring --registry,$(ARGS)),-registry) ## install what is missing, run a cluster on loopback, and compile meanwhile for the next start; ARGS=options of `quorate dev`
@@ -43,6 +43,10 @@ fix: $(VENV)/.installed-dev         ## reformat and repair what can be repaired
 
 generate: $(VENV)/.installed-dev    ## write Kafka's schemas, the stubs, the reference pages and the chart's files
 	@$(BIN)/python -m docs.generators
+
+docs: $(VENV)/.installed-dev        ## build the manual as a site, with search and the API reference; a warning fails it
+	@$(BIN)/python -m sphinx -W --fresh-env -c docs/site -d build/doctrees . build/site
+	@echo "open build/site/index.html"
 
 # hatchling needs `editables` for an editable installation.
 constraints:                        ## renew constraints.txt with the newest versions that pyproject.toml allows; needs Python 3.11 and krb5-config

@@ -31,15 +31,20 @@ PAGE_IN_CODE = re.compile(r"\bdocs/[\w/-]+\.md\b")
 
 
 @cache
-def anchors(page: Path) -> set[str]:
-    """The anchors of a page's headings, by GitHub's rules, and those kept for released links."""
+def headings(page: Path) -> set[str]:
+    """The anchors of a page's headings, by GitHub's rules."""
     seen: Counter[str] = Counter()
-    found = set(re.findall(r'<a id="([\w-]+)">', page.read_text(encoding="utf-8")))
+    found = set()
     for heading in HEADING.findall(FENCED.sub("", page.read_text(encoding="utf-8"))):
         name = re.sub(r"[^\w -]", "", LINK.sub("", heading).lower()).replace(" ", "-")
         found.add(f"{name}-{seen[name]}" if seen[name] else name)
         seen[name] += 1
     return found
+
+
+def anchors(page: Path) -> set[str]:
+    """Also the former anchors that a page keeps for released alerts. Pages must not use those."""
+    return headings(page) | set(re.findall(r'<a id="([\w-]+)">', page.read_text(encoding="utf-8")))
 
 
 def links(page: Path) -> Iterator[tuple[str, Path, str]]:
@@ -79,7 +84,7 @@ def missing(page: Path) -> Iterator[str]:
     """What the page names, but the repository lacks."""
     text = page.read_text(encoding="utf-8")
     for link, file, anchor in links(page):
-        if not file.exists() or (anchor and anchor not in anchors(file)):
+        if not file.exists() or (anchor and anchor not in headings(file)):
             yield link
     for path, tests in FILE.findall(text):
         names = tests.split("::")[1:]

@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from tests.pages.cluster import DESK
-from tests.pages.reader import reading
+from tests.pages.reader import block_of, follow, reading
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 
@@ -48,3 +48,23 @@ def test_apply(site):
 def test_tables(desk):
     with reading("use/tables.md", desk):
         pass
+
+
+def test_consumer_lag_and_offsets(desk):
+    desk.run("quorate topic create orders; seq 100 | quorate produce orders")
+    desk.run("quorate consume orders --group billing --count 60")
+    assert "40" in follow(block_of("use/groups.md", "group list"), desk).split()
+    for text in ("reset-offsets billing", "--export", "group delete"):
+        follow(block_of("use/groups.md", text), desk)
+    assert "orders,0,0" in desk.run("cat offsets.csv")
+    assert "billing" not in desk.run("quorate group list")
+
+
+def test_daily_commands_of_operators(desk):
+    for page, texts in {
+        "monitoring": ("cluster health", "log dirs", "client list", "monitoring dashboard"),
+        "authentication": ("user create", "user passwd"),
+        "acls": ("max.connections.per.ip",),
+    }.items():
+        for text in texts:
+            follow(block_of(f"operate/{page}.md", text), desk)

@@ -1,0 +1,100 @@
+"""Sphinx's configuration for `make docs`.
+
+The source folder is the repository's root, so that a relative link means the same on the site as in
+a checkout. Links to source files become downloads.
+"""
+
+from __future__ import annotations
+
+import builtins
+import re
+from pathlib import Path
+from typing import Any
+
+from markdown_it import MarkdownIt
+from pygments.lexers.special import TextLexer
+from sphinx.addnodes import document, pending_xref
+from sphinx.application import Sphinx
+from sphinx.ext.napoleon.docstring import GoogleDocstring
+
+from raftlog import __version__
+
+HERE = Path(__file__).resolve().parent
+
+project = "quorate"
+release = __version__
+extensions = ["myst_parser", "sphinx.ext.autodoc"]
+root_doc = "docs/README"
+include_patterns = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "bench/README.md", "docs/**.md"]
+exclude_patterns = [".*", "build"]
+
+myst_heading_anchors = 4
+highlight_language = "none"
+smartquotes = False  # It would turn the two hyphens of an option into a dash.
+
+default_role = "literal"
+autoclass_content = "both"
+autodoc_member_order = "groupwise"
+autodoc_preserve_defaults = True
+autodoc_default_options = {
+    "members": True,
+    "undoc-members": True,
+    "show-inheritance": True,
+    "inherited-members": "object, BaseException, OSError, int, str, tuple, dict, Mapping",
+}
+python_maximum_signature_line_length = 90
+python_use_unqualified_type_names = True
+toc_object_entries_show_parents = "hide"
+
+html_theme = "furo"
+html_title = f"quorate {release}"
+html_copy_source = False
+html_show_copyright = False
+html_extra_path = ["index.html"]
+html_search_scorer = str(HERE / "scorer.js")
+
+
+def add_navigation(app: Sphinx, page: str, source: list[str]) -> None:
+    """Build the sidebar from the sections of the manual's index, so that pages are listed once."""
+    if page != root_doc:
+        return
+    for section in source[0].split("\n## ")[1:]:
+        caption = section.partition("\n")[0]
+        links = re.findall(r"^- \[(.+?)\]\((.+?)\.md\)", section, re.MULTILINE)
+        entries = "".join(f"{title.replace('`', '')} <{path}>\n" for title, path in links)
+        source[0] += f"\n```{{toctree}}\n:hidden:\n:caption: {caption}\n\n{entries}```\n"
+
+
+def adapt_docstring(
+    app: Sphinx, kind: str, name: str, thing: object, options: Any, lines: list[str]
+) -> None:
+    """Mark a docstring's indented examples as code, which reStructuredText would show as quotes.
+
+    The docstrings of modules are left out, because they describe the source for contributors.
+    PySyncObj's own docstrings are not valid markup, and are shown as they are written.
+    """
+    if kind == "module":
+        lines.clear()
+    if any(line.lstrip().startswith(":param ") for line in lines):
+        lines[:] = ["::", "", *(f"    {line}" for line in lines)]
+        return
+    for token in reversed(MarkdownIt().parse("\n".join(lines))):
+        if token.type == "code_block" and token.map:
+            start = token.map[0]
+            lines[start:start] = [".. code-block:: python", ""]
+    if "Args:" in lines:
+        lines[:] = GoogleDocstring(lines).lines()
+
+
+def keep_builtins_unlinked(app: Sphinx, page: document) -> None:
+    """Keep Sphinx from linking a type such as `bytes` to some class's field of the same name."""
+    for reference in page.findall(pending_xref):
+        if hasattr(builtins, reference["reftarget"]):
+            reference.attributes.pop("refspecific", None)
+
+
+def setup(app: Sphinx) -> None:
+    app.add_lexer("mermaid", TextLexer)  # Drawing these diagrams needs a script from the network.
+    app.connect("doctree-read", keep_builtins_unlinked)
+    app.connect("source-read", add_navigation)
+    app.connect("autodoc-process-docstring", adapt_docstring)
