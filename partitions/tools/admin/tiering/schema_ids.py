@@ -8,13 +8,14 @@ margin is left above their ids.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
 from partitions.client import Client, ClientError, TopicPartition, records
 from partitions.errors import ErrorCode, KafkaError
-from partitions.records import build_batch, iter_records, split_batches
+from partitions.records import Record, build_batch, iter_records, split_batches
 from partitions.registry import names, review, topic
 from partitions.registry.codes import RegistryRefusal
 from partitions.registry.records import NUMBER_MAX, id_marker
@@ -32,6 +33,9 @@ are near the others."""
 ID_MAX: Final = NUMBER_MAX // 2
 """Schema ids above this are ignored when records are sampled. Such a key or value is assumed to
 only happen to begin like the schema registry's wire format."""
+_SMALL_ID: Final = 2**17
+"""Only one random value in eight million begins like an id below this."""
+_PREFIX_BYTES: Final = 64
 _SAMPLE_BYTES: Final = 64 * 1024
 _IDS_SHOWN: Final = 5
 
@@ -75,7 +79,7 @@ async def reserve(client: Client, name: str, source: str, ends: Sequence[tuple[i
 async def _sampled(client: Client, name: str, ends: Sequence[tuple[int, int]]) -> set[int]:
     """Read some batches of the topic `name`, spread over its partitions' offset ranges `ends`.
     Return the schema ids that their keys and values carry in Confluent's wire format."""
-    ids: set[int] = set()
+    keys, values = set[bytes](), set[bytes]()
     steps = max(1, SAMPLES // len(ends))
     for number, (start, end) in enumerate(ends):
         offsets = {start + (end - 1 - start) * step // steps for step in range(steps + 1)}
@@ -90,19 +94,29 @@ async def _sampled(client: Client, name: str, ends: Sequence[tuple[int, int]]) -
                     f"the records are restored, but cannot be read to reserve their schema ids: "
                     f"{error}"
                 ) from error
-            ids |= _ids_in(found.records or b"")
-    return {each for each in ids if 0 < each <= ID_MAX}
+            for record in _records_in(found.records or b""):
+                keys.add((record.key or b"")[:_PREFIX_BYTES])
+                values.add((record.value or b"")[:_PREFIX_BYTES])
+    return ids_in(keys) | ids_in(values)
 
 
-def _ids_in(data: bytes | memoryview) -> set[int]:
-    ids = set()
+def _records_in(data: bytes | memoryview) -> Iterator[Record]:
     with suppress(KafkaError):  # no consumer can decode such a batch either
         for header, batch in split_batches(data):
-            for record in () if header.control else iter_records(batch, errors="replace"):
-                for part in (record.key, record.value):
-                    if part is not None and len(part) >= 5 and part[0] == 0:
-                        ids.add(int.from_bytes(part[1:5]))
-    return ids
+            if not header.control:
+                yield from iter_records(batch, errors="replace")
+
+
+def ids_in(parts: Collection[bytes]) -> set[int]:
+    """Return the schema ids in distinct keys or values.
+
+    One random value in 256 begins like the wire format. So unless that format is common among
+    them, an id only counts if it is small or recurs.
+    """
+    counts = Counter(int.from_bytes(part[1:5]) for part in parts if len(part) >= 5 and not part[0])
+    is_common = 4 * counts.total() >= len(parts)
+    likely = {each for each, count in counts.items() if is_common or count > 1 or each < _SMALL_ID}
+    return {each for each in likely if 0 < each <= ID_MAX}
 
 
 async def _mark(client: Client, max_id: int) -> None:
