@@ -216,7 +216,7 @@ async def points(location: BackupLocation, limit: int) -> list[Document]:
                 else None,
                 **_contents(point if isinstance(point, RecoveryPoint) else None),
                 "state": "damaged" if not is_read else "faults" if problems else "ok",
-                "problems": problems,
+                "problems": list(dict.fromkeys(problems)),
             }
         )
 
@@ -259,6 +259,7 @@ async def topics(location: BackupLocation, on_damage: Callable[[str], None]) -> 
 def _topic(
     topic: SourceTopic, point: RecoveryPoint, *, is_deleted: bool = False, is_left_out: bool = False
 ) -> Document:
+    problems = [str(f) for f in point.faults if f.topic == topic.name and not f.is_cured]
     return {
         "topic": topic.name,
         "id": topic.id,
@@ -268,7 +269,7 @@ def _topic(
         "time": iso(point.description.taken_ms),
         "deleted": is_deleted,
         "left_out": is_left_out,
-        "problems": [str(f) for f in point.faults if f.topic == topic.name and not f.is_cured],
+        "problems": list(dict.fromkeys(problems)),
     }
 
 

@@ -522,14 +522,16 @@ class Copier:
     def _postpone(
         self, tasks: dict[SourcePartition, PartitionCopyTask], topic_bytes: Counter[str]
     ) -> None:
-        """Leave `tasks` to the next cycle, with two exceptions.
+        """Leave `tasks` to the next cycle, with three exceptions.
 
-        Each topic first gets the bytes of a whole read, so that a small one is never postponed. And
-        a copy that has just skipped ahead or begun anew must first write from there.
+        Each topic first gets the bytes of a whole read, so that a small one is never postponed. A
+        copy that has just skipped ahead or begun anew must first write from there. And so must one
+        that a trim has overtaken, or the recovery point would not show where the partition begins.
         """
         for partition, task in list(tasks.items()):
             is_served = topic_bytes[partition.topic_id] >= self._read_bytes
-            if is_served and self.positions.get(partition) in (None, task.reading):
+            is_written = self.positions.get(partition) in (None, task.reading)
+            if is_served and is_written and task.start <= task.reading.offset:
                 self._postponed[partition] = tasks.pop(partition)
 
     async def _both(self, one: Awaitable[T], other: Awaitable[Any]) -> tuple[T, Any]:

@@ -9,13 +9,21 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from metadata.input.text import hint
+from metadata.settings import BrokerLayers, TopicConfig, topic_config, topic_definition
+from partitions.copy.cluster.settings import accepted
 from partitions.records import HEADER_BYTES, split_batches
+from partitions.storage import retention, rolling
+
+
+def config_of(settings: Mapping[str, str]) -> TopicConfig:
+    """Parse a topic's effective settings as a broker does, without those that it would refuse."""
+    valid = accepted(settings, topic_definition, settings, lambda text: None)
+    return topic_config({"retention.ms": "-1"} | valid, BrokerLayers())
 
 
 def retention_ms(settings: Mapping[str, str]) -> int:
     """Return the age at which a topic with these settings deletes records, or -1 for never."""
-    deletes = "delete" in settings.get("cleanup.policy", "delete")
-    return int(settings.get("retention.ms", -1)) if deletes else -1
+    return rolling.log_config(config_of(settings)).retention_ms
 
 
 def lifted_text(topic: str, key: str, value: str, effect: str) -> str:
@@ -25,40 +33,56 @@ def lifted_text(topic: str, key: str, value: str, effect: str) -> str:
 
 
 class FirstSegment:
-    """Fills a copy's first log segment as a broker does, to see if it is older than `since_ms`."""
+    """Applies the brokers' rules to the batches of a copy, to find its first log segment."""
 
-    def __init__(self, settings: Mapping[str, str], since_ms: float, start: int) -> None:
-        self.bytes_max = float(settings.get("segment.bytes", "inf"))
-        self.since_ms = since_ms
-        self.size = HEADER_BYTES if start else 0  # An empty batch covers the earlier offsets.
+    def __init__(self, config: TopicConfig, now_ms: int, start: int) -> None:
+        self.limits = rolling.log_config(config)
+        # An empty batch covers the offsets before `start`.
+        self.size = self.log_size = HEADER_BYTES if start else 0
         self.end = start
-        self.has_gaps = False
-        self.first_ms = -1
-        self._ms_max = float(settings.get("segment.ms", "inf"))
-        self._latest_ms = -1
-        self._is_full = False
+        self.has_gaps = self.has_old_gaps = self.has_records = self.is_full = False
+        self._now_ms = now_ms
+        self._first_ms = self._latest_ms = -1
+        # That batch has no timestamp, so the segment ages from its arrival. Only uploads come soon.
+        is_aging = not start or config.remote_storage_enable
+        self._idle_roll_ms = rolling.idle_roll_ms(config) if is_aging else -1
+
+    def _is_expired(self, time_ms: int) -> bool:
+        return time_ms >= 0 and retention.is_expired(self.limits, time_ms, self._now_ms)
 
     @property
     def expires(self) -> bool:
-        """Return whether retention deletes the segment, if no further batch enters it."""
-        return 0 <= self._latest_ms < self.since_ms
+        """Whether `retention.ms` deletes the segment, if no further batch enters it."""
+        return self._is_expired(self._latest_ms)
+
+    @property
+    def begins_expired(self) -> bool:
+        """Whether `retention.ms` would delete the first batch, if the segment ended after it."""
+        return self._is_expired(self._first_ms)
 
     @property
     def is_decided(self) -> bool:
-        """Return whether further batches would change nothing."""
-        return self._is_full or self._latest_ms >= self.since_ms
+        """Whether further batches would not change `expires`."""
+        return self.is_full or (self._latest_ms >= 0 and not self.expires)
+
+    @property
+    def rolls_when_idle(self) -> bool:
+        """Whether a broker may roll the segment between any two writes, by the wall clock."""
+        return self._first_ms >= 0 and 0 <= self._idle_roll_ms < self._now_ms - self._first_ms
 
     def rolls(self, size: int, time_ms: int) -> bool:
         """Return whether a batch of this size and time would begin the next segment."""
-        is_beyond = self.size + size > self.bytes_max or time_ms - self.first_ms > self._ms_max
-        return self.first_ms >= 0 and is_beyond
+        is_full = rolling.is_full(self.limits, self.size + size, self._first_ms, time_ms)
+        return self.has_records and is_full
 
     def add(self, size: int, time_ms: int, end: int) -> None:
-        """Add a batch that ends before the offset `end`, unless the outcome is decided."""
-        self._is_full = self._is_full or self.rolls(size, time_ms)
-        if not self.is_decided:
-            self.first_ms = time_ms if self.first_ms < 0 else self.first_ms
-            self.size, self.end = self.size + size, end
+        """Append a batch that ends before the offset `end` to the log."""
+        self.is_full = self.is_full or self.rolls(size, time_ms)
+        self.log_size, self.end = self.log_size + size, end
+        if not self.is_full:
+            self.size += size
+            self.has_records |= size > HEADER_BYTES
+            self._first_ms = time_ms if self._first_ms < 0 else self._first_ms
             self._latest_ms = max(self._latest_ms, time_ms)
 
     def add_batches(self, batches: bytes, end: int) -> None:
@@ -69,6 +93,7 @@ class FirstSegment:
         self._fill_gap(end)
 
     def _fill_gap(self, end: int) -> None:
-        if self.end < end and not self.is_decided:
+        if self.end < end:
             self.has_gaps = True
+            self.has_old_gaps |= not self.is_decided
             self.add(HEADER_BYTES, -1, end)

@@ -58,7 +58,8 @@ COLUMNS = {
 @click.option(
     "--all-records",
     is_flag=True,
-    help="Also restore records that retention or a trim had deleted, if the backup still has them.",
+    help="Also restore records that retention or a trim had deleted, if the backup still has them. "
+    "A topic that became compacted is restored without compaction.",
 )
 @click.option(
     "--replication-factor",

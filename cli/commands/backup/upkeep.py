@@ -108,7 +108,8 @@ def verify(location: BackupLocation, passphrase: str | None, rate: int | None, o
     if found["differences"]:
         raise Failed(
             "nothing is damaged, but the newest recovery point is not complete",
-            "remove the cause, and run `quorate backup create`",
+            "`quorate backup create` copies what is not copied yet, so wait for one that is "
+            "catching up; any other problem has to be fixed first",
         )
     if problems:
         raise Failed("nothing is damaged, but the credentials cannot be read with this passphrase")

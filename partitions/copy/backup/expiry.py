@@ -2,105 +2,106 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from functools import partial
-from math import inf
 
+from metadata.settings import TopicConfig
+from partitions.copy.backup import layout
 from partitions.copy.backup.layout import BackupSegment
 from partitions.copy.backup.plan import RestorePlan, RestoreSelection
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.source import read_segment
 from partitions.copy.model import CopyChunk, OffsetSpan, SourceTopic
-from partitions.copy.retention import FirstSegment, retention_ms
+from partitions.copy.retention import FirstSegment
 from partitions.records import HEADER_BYTES
+from partitions.storage.retention import is_expired, is_surplus
+from partitions.storage.rolling import log_config
 
 
-async def expires_at_once(
+async def exceeded_limits(
     repository: Repository,
     plan: RestorePlan,
     choice: RestoreSelection,
     topic: SourceTopic,
-    effective: Mapping[str, str],
-) -> bool:
-    """Return whether a topic that is restored with the settings `effective` would lose a whole log
-    segment. With `--all-records`, which asks for expired records, one of those is enough.
+    config: TopicConfig,
+) -> dict[str, int]:
+    """Return the settings of `config` that would delete a whole log segment of a restored topic.
+    With `--all-records`, which asks for expired records, one of those is enough.
 
     A segment that had already expired at the recovery point counts too, because the point may have
     the mistaken retention that the restore is to undo.
     """
-    age_ms = retention_ms(effective)
-    since_ms = repository.network.wall_ms() - age_ms
-    if age_ms < 0 or not any(0 <= each.oldest_ms < since_ms for each in plan.of_topic(topic)):
-        return False
-    loses = partial(_loses_a_segment, repository, effective, since_ms)
-    works = [partial(loses, plan.segments[at], span) for at, span in topic.spans() if span]
-    return choice.all_records or any(await repository.each(works))
+    limits, now_ms, found = log_config(config), repository.network.wall_ms(), {}
+    logs = [(repository, config, plan.segments[at], span) for at, span in topic.spans() if span]
+    times = (
+        each.latest_ms if each.oldest_ms < 0 else each.oldest_ms for each in plan.of_topic(topic)
+    )
+    if any(time_ms >= 0 and is_expired(limits, time_ms, now_ms) for time_ms in times):
+        if choice.all_records or any(await repository.each(partial(_expires, *e) for e in logs)):
+            found["retention.ms"] = limits.retention_ms
+    if limits.retention_bytes >= 0:
+        if any(await repository.each(partial(_is_too_large, *each) for each in logs)):
+            found["retention.bytes"] = limits.retention_bytes
+    return found
 
 
-async def is_too_large(
-    repository: Repository, plan: RestorePlan, topic: SourceTopic, effective: Mapping[str, str]
+async def _expires(
+    repository: Repository, config: TopicConfig, objects: Iterable[BackupSegment], span: OffsetSpan
 ) -> bool:
-    """Return whether `retention.bytes` would delete a whole log segment of a restored topic: a
-    partition has that many bytes without its first segment."""
-    bytes_max = int(effective.get("retention.bytes", -1))
-
-    async def exceeds(objects: Iterable[BackupSegment], span: OffsetSpan) -> bool:
-        size = sum(each.size for each in objects)
-        if not size or size + sum(map(_gap_bytes_max, objects)) <= bytes_max:
-            return False
-        segment = FirstSegment(effective, inf, span.start)
-        if size >= bytes_max + segment.bytes_max:
-            return True
-        await _fill(repository, segment, objects, span, reads_all=False)
-        if segment.has_gaps:  # Only a look at all batches shows how many gaps there are.
-            whole = FirstSegment({}, inf, span.start)
-            await _fill(repository, whole, objects, span, reads_all=True)
-            size = whole.size
-        return max(0, size - segment.size) >= bytes_max
-
-    works = [partial(exceeds, plan.segments[at], span) for at, span in topic.spans() if span]
-    return bytes_max >= 0 and any(await repository.each(works))
-
-
-async def _loses_a_segment(
-    repository: Repository,
-    settings: Mapping[str, str],
-    since_ms: int,
-    objects: Iterable[BackupSegment],
-    span: OffsetSpan,
-) -> bool:
-    """Return whether a partition's first log segment will be older than `since_ms`. All its objects
-    are only read if the empty batches that take the place of markers could decide that."""
+    """Return whether `retention.ms` deletes a partition's first log segment. All its objects are
+    only read if the empty batches that take the place of markers could decide that."""
     for reads_all in (False, True):
-        segment = FirstSegment(settings, since_ms, span.start)
-        unseen_bytes = await _fill(repository, segment, objects, span, reads_all=reads_all)
-        if segment.expires or not segment.rolls(unseen_bytes, -1):
+        segment, unseen_bytes = FirstSegment(config, repository.network.wall_ms(), span.start), 0
+        for stored in objects:
+            unseen_bytes += await _add(repository, segment, stored, span, reads=reads_all)
+            if segment.is_decided:
+                break
+        if segment.expires or not unseen_bytes or not segment.rolls(unseen_bytes, -1):
             break
     return segment.expires
 
 
-async def _fill(
+async def _is_too_large(
+    repository: Repository, config: TopicConfig, objects: Iterable[BackupSegment], span: OffsetSpan
+) -> bool:
+    """Return whether `retention.bytes` deletes a partition's first log segment. All its objects are
+    only read if the partition is seen to have gaps, and these could decide that."""
+    if not is_surplus(log_config(config), 0, sum(e.size + _gap_bytes_max(e) for e in objects)):
+        return False
+    for reads_all in (False, True):
+        segment = FirstSegment(config, repository.network.wall_ms(), span.start)
+        for stored in objects:
+            await _add(repository, segment, stored, span, reads=reads_all)
+            if segment.has_records and is_surplus(segment.limits, segment.size, segment.log_size):
+                return True
+        if not segment.has_gaps:
+            break
+    return False
+
+
+async def _add(
     repository: Repository,
     segment: FirstSegment,
-    objects: Iterable[BackupSegment],
+    stored: BackupSegment,
     span: OffsetSpan,
     *,
-    reads_all: bool,
+    reads: bool,
 ) -> int:
-    """Fill `segment`. Without `reads_all`, an object is only read if the segment begins or ends in
-    it. Returns how many bytes the gaps in the others may add."""
-    unseen_bytes = 0
-    for stored in objects:
-        is_edge = segment.first_ms < 0 or segment.rolls(stored.size, stored.latest_ms)
-        if reads_all or is_edge or stored.end > span.end:
-            read = await read_segment(repository, stored, segment.end, span.end)
-            # The copier reports damage.
-            segment.add_batches(read.batches if isinstance(read, CopyChunk) else b"", read.end)
-        else:
-            unseen_bytes += _gap_bytes_max(stored)
-            segment.add(stored.size, stored.latest_ms, stored.end)
-        if segment.is_decided:
-            break
+    """Append an object to the log of `segment`, and return how many bytes unseen gaps may add.
+
+    Without `reads`, it is only read if the segment begins or ends in it, or a part is not restored.
+    """
+    unseen_bytes, whole = 0, layout.owner_of(stored.key)
+    is_edge = not segment.has_records or segment.rolls(stored.size, stored.latest_ms)
+    is_cut = not whole or stored.start < segment.end or whole.end > min(stored.end, span.end)
+    if reads or is_cut or (is_edge and not segment.is_full):
+        read = await read_segment(repository, stored, segment.end, span.end)
+        # The copier reports damage.
+        segment.add_batches(read.batches if isinstance(read, CopyChunk) else b"", read.end)
+    else:
+        unseen_bytes = _gap_bytes_max(stored)
+        segment.add(stored.size, stored.latest_ms, stored.end)
+    segment.is_full |= segment.rolls_when_idle  # A write may end with any object.
     return unseen_bytes
 
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
+from itertools import pairwise
 from typing import Final
 
 from partitions.copy.backup import layout
@@ -15,6 +16,8 @@ from partitions.copy.model import BackupDamaged
 
 CLOCK_ERROR_MS: Final = 15 * 60_000
 """If clocks differ by more than this, one of them counts as wrong."""
+SAMPLES: Final = 128
+"""A search for a former setting reads about this many recovery points, and more around changes."""
 
 
 async def point_keys(repository: Repository, limit: int = 0) -> PackedList[str]:
@@ -75,3 +78,32 @@ async def last_intact(
             return earlier, found
         on_damage(str(found))
     return -1, None
+
+
+async def last_uncompacted(
+    repository: Repository, keys: PackedList[str], positions: Mapping[str, int]
+) -> dict[str, int]:
+    """Return the time of the last recovery point in which each topic was not compacted, if any.
+
+    `positions` maps the topics' ids to the index of the last point to consider. A long history is
+    bisected wherever two points differ, so the first point of each topic is always seen.
+    """
+    seen: dict[int, dict[str, bool]] = {}
+
+    async def read(index: int) -> None:
+        point = await point_or_damage(repository, keys[index])
+        topics = point.description.topics if isinstance(point, RecoveryPoint) else []
+        seen[index] = {t.id: t.tombstones_ms is None for t in topics if t.id in positions}
+
+    last = max(positions.values(), default=0)
+    wanted = {*range(0, last, last // SAMPLES + 1), *positions.values()}
+    while wanted:
+        await repository.each(partial(read, index) for index in wanted)
+        changes = [(low, high) for low, high in pairwise(sorted(seen)) if seen[low] != seen[high]]
+        wanted = {(low + high) // 2 for low, high in changes} - seen.keys()
+    return {
+        topic_id: layout.time_of(keys[index])
+        for index in sorted(seen)
+        for topic_id, is_uncompacted in seen[index].items()
+        if is_uncompacted and index <= positions[topic_id]
+    }

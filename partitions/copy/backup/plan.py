@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from metadata.input.dates import iso
 from partitions.copy.backup import history, layout
+from partitions.copy.backup.holdings import Holding, Holdings, extend_to_time, holdings_in
 from partitions.copy.backup.layout import BackupSegment, RecoveryPoint
 from partitions.copy.backup.loss_warnings import Accidents, offsets_of, some_of
 from partitions.copy.backup.packed import PackedList
@@ -54,11 +55,14 @@ class RestoreSelection:
 
 class TopicOrigin(NamedTuple):
     """The recovery points from which one topic is restored: those just before and just after the
-    time that the user has chosen. A point that lacks the topic is None, but at least one is set."""
+    time that the user has chosen. A point that lacks the topic is None, but at least one is set.
+    If the point after it is partial, `after` becomes the one that has the last of the records."""
 
     topic: SourceTopic
     before: RecoveryPoint | None
     after: RecoveryPoint | None
+    position: int
+    """The index of `before` among the backup's points, or of the point where it would be."""
 
     @property
     def latest(self) -> RecoveryPoint:
@@ -67,6 +71,11 @@ class TopicOrigin(NamedTuple):
         point = self.after or self.before
         assert point is not None
         return point
+
+    def partitions(self) -> list[SourcePartition]:
+        """Return the topic's partitions, including those that only the later point has."""
+        count = max(len(self.topic.partitions), len(self.latest.copies[self.topic.id]))
+        return [SourcePartition(self.topic.id, number) for number in range(count)]
 
 
 @dataclass
@@ -89,6 +98,8 @@ class RestorePlan:
     """Maps a topic id to the names of its folders in the backup, one for each time that a partition
     was copied from its start. It is only filled for `--all-records`, which also reads the older
     copies."""
+    uncompacted_ms: dict[str, int] = field(default_factory=dict)
+    """Maps the id of each topic that became compacted to its last recovery point's time before."""
 
     def of_topic(self, topic: SourceTopic) -> Iterator[BackupSegment]:
         """Yield the planned segments of all partitions of a topic."""
@@ -108,7 +119,7 @@ async def make_plan(
         plan.notices += _wrong_clocks(keys, index)
         if after is None and choice.time_ms > point.description.taken_ms:
             plan.notices.append(f"the backup only reaches {iso(point.description.taken_ms)}")
-    present = _origins(before, after)
+    present = _origins(before, after, index)
     chosen = (
         [
             (
@@ -122,14 +133,23 @@ async def make_plan(
         if choice.topics
         else [(origin, None) for origin in present]
     )
-    topics = []
-    for origin, name in chosen:
+    for origin, _ in chosen:
         if origin.topic.id in plan.origins:
             raise CopyRefused(f"the topic {origin.topic.name} is chosen twice")
         plan.origins[origin.topic.id] = origin
-        topic = await _planned(repository, plan, origin, choice)
+    held = await _holdings(repository, keys, plan, choice.time_ms)
+    topics = []
+    for origin, name in chosen:
+        topic = await _planned(repository, plan, origin, choice, held)
         topics.append(replace(topic, name=name or topic.name))
     _check(topics, plan, choice, is_early=before is None)
+    compacted = {
+        topic.id: plan.origins[topic.id].position
+        for topic in topics
+        if topic.tombstones_ms is not None and _has_records([topic], plan)
+        if plan.origins[topic.id].before
+    }
+    plan.uncompacted_ms = await history.last_uncompacted(repository, keys, compacted)
     groups = _groups(plan, topics, choice)
     plan.description = replace(point.description, topics=topics, groups=groups)
     if after is None and choice.time_ms != point.description.taken_ms:
@@ -244,14 +264,16 @@ def _check(
         )
 
 
-def _origins(before: RecoveryPoint | None, after: RecoveryPoint | None) -> list[TopicOrigin]:
+def _origins(
+    before: RecoveryPoint | None, after: RecoveryPoint | None, index: int
+) -> list[TopicOrigin]:
     """List the topics in either of two recovery points, sorted by name, each with the points that
     contain it. If a topic was deleted and recreated between the points, the earlier topic is
     listed."""
     later = {topic.id: topic for topic in after.description.topics} if after else {}
-    found = {topic.name: TopicOrigin(topic, None, after) for topic in later.values()}
+    found = {topic.name: TopicOrigin(topic, None, after, index) for topic in later.values()}
     for topic in before.description.topics if before else ():
-        found[topic.name] = TopicOrigin(topic, before, after if topic.id in later else None)
+        found[topic.name] = TopicOrigin(topic, before, after if topic.id in later else None, index)
     return [found[name] for name in sorted(found)]
 
 
@@ -274,7 +296,7 @@ async def _named(
         if wanted in (deleted.name, deleted.id) and deleted.last_point >= keys[0]:
             last = sum(key <= deleted.last_point for key in keys) - 1
             earlier = repository.packed(str, islice(keys, last + 1))
-            _, point, _ = await _points(
+            index, point, _ = await _points(
                 repository, earlier, RestoreSelection(skips_damage=skips_damage), plan.differences
             )
             assert point is not None
@@ -285,7 +307,7 @@ async def _named(
             plan.notices.append(f"{deleted.name} was {why}; it is restored as of {when}")
             for topic in point.description.topics:
                 if topic.id == deleted.id:
-                    return TopicOrigin(topic, point, None)
+                    return TopicOrigin(topic, point, None, index)
     raise BackupMissing(
         f"the backup has no topic {wanted}: `quorate backup list --topics` shows them"
     )
@@ -308,32 +330,60 @@ def copy_in(
     return (copy, span) if span else None
 
 
+async def _holdings(
+    repository: Repository, keys: PackedList[str], plan: RestorePlan, time_ms: int | None
+) -> Holdings:
+    """Return what the backup has of the chosen topics for the time. The time of a recovery point
+    gives exactly that point."""
+    found: Holdings = {}
+    is_listed = any(layout.time_of(key) == time_ms for key in keys)
+    for index in {origin.position for origin in plan.origins.values()}:
+        origins = [origin for origin in plan.origins.values() if origin.position == index]
+        before = next((origin.before for origin in origins if origin.before), None)
+        saved = holdings_in(before, index) if before else {}
+        held = {
+            at: saved.get(at) or Holding(origin.topic.name)
+            for origin in origins
+            for at in origin.partitions()
+        }
+        if not (is_listed and before):
+            await extend_to_time(repository, keys, index, held, time_ms)
+        elif any(own.is_partial for own in held.values()):
+            plan.notices.append(
+                "this recovery point is partial: any other --time also takes records from others"
+            )
+        found |= held
+    # The schemas of the records are in the point that has the last of them.
+    points: dict[int, RecoveryPoint] = {}
+    for topic_id, origin in plan.origins.items():
+        last = max([found[at].supplier for at in origin.partitions()], default=-1)
+        if last > origin.position:
+            points[last] = points.get(last) or await repository.point(keys[last])
+            plan.origins[topic_id] = origin._replace(after=points[last])
+    return found
+
+
 async def _planned(
-    repository: Repository, plan: RestorePlan, origin: TopicOrigin, choice: RestoreSelection
+    repository: Repository,
+    plan: RestorePlan,
+    origin: TopicOrigin,
+    choice: RestoreSelection,
+    held: Holdings,
 ) -> SourceTopic:
     topic = origin.topic
     if choice.all_records:
         plan.generations[topic.id] = await repository.folders(f"{layout.RECORDS}/{topic.id}")
-    partitions = [SourcePartition(topic.id, n) for n in range(len(origin.latest.copies[topic.id]))]
     spans = await repository.each(
-        partial(_partition, repository, plan, origin, choice, partition) for partition in partitions
+        partial(_partition, repository, plan, held[at], choice, at) for at in origin.partitions()
     )
     while len(spans) > len(topic.partitions) and spans[-1].start == spans[-1].end:
         spans.pop()  # it was added after the time
-    faults = list(origin.before.faults) if origin.before else []
-    # The later point's faults matter where the chosen time lies beyond all that it has.
-    for fault in origin.after.faults if origin.after else ():
-        if fault.topic == topic.name and fault.kind is CopyFaultKind.UNAVAILABLE:
-            number = fault.partition or 0
-            later = copy_in(origin.after, SourcePartition(topic.id, number))
-            if later and number < len(spans) and spans[number].end == later[1].end:
-                same = fault.topic, fault.partition, fault.kind
-                faults = [f for f in faults if (f.topic, f.partition, f.kind) != same]
-                faults.append(fault)
+    faults = origin.before.faults if origin.before else []
     plan.differences += [
         str(fault) if fault.kind is CopyFaultKind.TOMBSTONES else f"the backup is behind in {fault}"
         for fault in faults
         if fault.topic == topic.name and not fault.is_copied_anew
+        if fault.kind is not CopyFaultKind.UNAVAILABLE  # Other points may have the rest.
     ]
     if (
         origin.after is not None
@@ -353,7 +403,7 @@ async def _planned(
 async def _partition(
     repository: Repository,
     plan: RestorePlan,
-    origin: TopicOrigin,
+    held: Holding,
     choice: RestoreSelection,
     topic_partition: SourcePartition,
 ) -> OffsetSpan:
@@ -364,35 +414,36 @@ async def _partition(
     it at 150. Everything below 100 is restored, whatever its timestamps. From there the range
     extends to the first record that is later than the requested time.
     """
-    where = f"{origin.topic.name}-{topic_partition.partition}"
-    before, after = copy_in(origin.before, topic_partition), copy_in(origin.after, topic_partition)
-    if before and after and before[0].generation != after[0].generation:
-        after = None
-        plan.differences.append(f"{where} was copied anew later, so it ends at the recovery point")
-    if (earliest := before or after) is None:
+    where = f"{held.topic}-{topic_partition.partition}"
+    reason = held.fault or f"{where}: offsets from {held.end} on are not copied yet"
+    if (copy := held.copy) is None:
         plan.segments[topic_partition] = repository.packed(BackupSegment)
         plan.differences.append(f"{where} is empty: the backup has never read it")
+        plan.differences.append(f"the backup is behind in {reason}")
         return OffsetSpan(0, 0)
-    copy, span = earliest
     segments = await repository.segments(layout.folder_of(topic_partition, copy.generation))
-    start, end = span.start, span.end
+    start, end = held.start, held.end
     extra = repository.packed(BackupSegment)
     if choice.all_records:
-        extra = await _deleted_records(repository, plan, topic_partition, segments, earliest)
+        extra = await _deleted_records(repository, plan, topic_partition, segments, copy, start)
         if lacking := [each for each in extra if not each.key]:
             more = f", and {len(lacking) - 1} later range(s)" if lacking[1:] else ""
             first = offsets_text(lacking[0].start, lacking[0].end)
             plan.differences.append(f"{where}: the backup does not have {first}{more}")
-    if after and choice.time_ms is not None:
-        later = OffsetSpan(end if before else start, after[1].end)
-        if after[0].first > later.start:
-            later = OffsetSpan(later.start, later.start)
-            plan.differences.append(f"{where} was trimmed later, so it ends at the recovery point")
+    if choice.time_ms is not None and held.source_end_min < end:
+        later = OffsetSpan(max(start, held.source_end_min), end)
         end, damage = await _cut(repository, segments, later, choice.time_ms)
         if damage is not None:
             if not choice.skips_damage:
                 raise BackupDamaged(f"{where}: {damage.text}")
             plan.differences.append(f"{where} may end too early: {damage.text}")
+    if held.skipped:
+        skipped = offsets_text(held.skipped.start, held.skipped.stop)
+        plan.differences.append(f"{where}: the backup does not have {skipped}")
+    if end == held.end and held.obstacle:
+        plan.differences.append(f"{where} was {held.obstacle} later, so it ends at offset {end}")
+    elif end == held.end and held.is_partial:
+        plan.differences.append(f"the backup is behind in {reason}")
     chosen = plan.segments[topic_partition] = repository.packed(
         BackupSegment, chain(extra, cover(segments, start, end))
     )
@@ -410,12 +461,13 @@ async def _deleted_records(
     plan: RestorePlan,
     topic_partition: SourcePartition,
     own: PackedList[BackupSegment],
-    kept: tuple[layout.PartitionCopy, OffsetSpan],
+    copy: layout.PartitionCopy,
+    log_start: int,
 ) -> PackedList[BackupSegment]:
     """Return the backup's segments with records that the source had already deleted (those below
     the partition's log start offset), for `--all-records`. Older copies of the partition in the
     backup are searched too."""
-    (copy, span), copies = kept, [own]
+    copies = [own]
     for name in plan.generations[topic_partition.topic_id] if copy.first else ():
         partition, _, generation = name.partition("_")
         if (
@@ -430,7 +482,7 @@ async def _deleted_records(
         each._replace(start=max(start, each.start), end=min(end, each.end), is_extra=True)
         for segments, start, end in (
             (merge(*copies), 0, copy.first),
-            (iter(own), copy.first, span.start),
+            (iter(own), copy.first, log_start),
         )
         for each in cover(segments, start, end)
     )

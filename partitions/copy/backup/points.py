@@ -153,12 +153,12 @@ def positions_of(point: RecoveryPoint) -> dict[SourcePartition, CopyPosition]:
 
 
 def with_first_ends(point: RecoveryPoint, ends: Mapping[SourcePartition, int]) -> RecoveryPoint:
-    """Return the point, with the fault of each unfinished first copy set to the whole range of that
-    copy. So the next writer knows where it ends."""
+    """Return the point, with a second fault for each unfinished first copy, which has the whole
+    range of that copy. So the next writer knows where it ends."""
     faults = list(point.faults)
     for index, partition, copy, span in _unavailable(point):
         if span.end < ends.get(partition, 0):
-            faults[index] = replace(faults[index], start=copy.first, end=ends[partition])
+            faults.append(replace(faults[index], start=copy.first, end=ends[partition]))
     return replace(point, faults=faults)
 
 
@@ -175,7 +175,7 @@ def first_ends_of(point: RecoveryPoint) -> dict[SourcePartition, int]:
 def _unavailable(
     point: RecoveryPoint,
 ) -> Iterator[tuple[int, SourcePartition, PartitionCopy, OffsetSpan]]:
-    """Yield each partition that has a fault of the kind UNAVAILABLE, after that fault's index."""
+    """Yield each partition that has a fault of the kind UNAVAILABLE, after the last one's index."""
     indexes = {
         (fault.topic, fault.partition): index
         for index, fault in enumerate(point.faults)

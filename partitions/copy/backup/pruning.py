@@ -29,6 +29,7 @@ from metadata.input.dates import iso
 from partitions.copy.backup import history, layout
 from partitions.copy.backup.cycles import Outdated
 from partitions.copy.backup.decisions import DecisionLog, Decisions
+from partitions.copy.backup.holdings import MISSES_MAX, Holdings, extend_from_earlier, holdings_in
 from partitions.copy.backup.layout import RecoveryPoint
 from partitions.copy.backup.loss_warnings import some_of
 from partitions.copy.backup.packed import PackedList
@@ -199,7 +200,30 @@ class _Prune:
             early = takewhile(is_old, islice(points, first, None))
             index = min(index, first + history.index_at(_keys(early), start_ms))
         index = await self._with_last_points(points, first, max(first, index))
-        return points[await self._with_complete_points(points, first, index)]
+        index = await self._with_complete_points(points, first, index)
+        keys = self._repository.packed(str, islice(_keys(points), first, None))
+        return points[first + await self._with_suppliers(keys, index - first)]
+
+    async def _with_suppliers(self, keys: PackedList[str], index: int) -> int:
+        """Return `index`, or a lower one if a restore of a kept point reads an earlier point."""
+        lowest, checked = index, len(keys)
+        while 0 < lowest < checked:
+            # Later points need no more from before it than a partition's oldest kept point does.
+            held: Holdings = {}
+            for at in range(lowest, len(keys))[:MISSES_MAX]:
+                point = await history.point_or_damage(self._repository, keys[at])
+                if isinstance(point, RecoveryPoint):
+                    held = holdings_in(point, at) | held
+                    if not point.description.left_out:
+                        break
+            await extend_from_earlier(self._repository, keys, lowest, held)
+            checked, lowest = lowest, min([lowest, *[own.supplier for own in held.values()]])
+        if lowest < index:
+            self._notices.append(
+                f"the recovery points since {iso(layout.time_of(keys[lowest]))} stay, because "
+                "later ones are partial"
+            )
+        return lowest
 
     async def _with_complete_points(
         self, points: PackedList[ObjectInfo], first: int, index: int

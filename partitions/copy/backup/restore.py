@@ -13,14 +13,16 @@ from typing import Final
 import msgspec
 from msgspec.structs import astuple, replace
 
-from metadata.settings import broker_definition
+from metadata.input.dates import iso
+from metadata.input.text import hint, shell_word
+from metadata.settings import broker_definition, topic_definition
 from metadata.settings.consistency import DEAD_LETTERS
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.tiering import URL
 from partitions.client import Client, configs, imports, users
 from partitions.copy.backup import clients, layout, own_credentials
 from partitions.copy.backup.encryption import Passphrase
-from partitions.copy.backup.expiry import expires_at_once, is_too_large
+from partitions.copy.backup.expiry import exceeded_limits
 from partitions.copy.backup.files import STORE, USERS
 from partitions.copy.backup.history import index_at, point_keys
 from partitions.copy.backup.layout import BackupSegment, RecoveryPoint
@@ -54,7 +56,7 @@ from partitions.copy.model import (
     SourcePartition,
     SourceTopic,
 )
-from partitions.copy.retention import lifted_text
+from partitions.copy.retention import config_of, lifted_text
 from partitions.records import iter_records, split_batches
 from partitions.registry.state import RegistryState
 
@@ -146,8 +148,9 @@ class BackupRestore:
             plan.description = replace(plan.description, registry=registry.name)
         name = await registry_topic.name_in_target(self._client, plan.description.registry)
         self._registry_name = name
+        defaults, brokers = await self.target.defaults()
         topics = self._with_delay_topics(
-            [await self._with_settings(topic) for topic in plan.description.topics]
+            [await self._with_settings(topic, defaults) for topic in plan.description.topics]
         )
         # The registry's topic is copied like any other only if it is restored whole, under its own
         # name, and nothing is in its way. Otherwise its schemas are merged into the cluster's
@@ -167,7 +170,7 @@ class BackupRestore:
             await self._plan_schemas(topics, whole=own)
         if not choice.topics:
             await self._read_files()
-        await self._try_topics(present)
+        await self._try_topics(present, defaults, brokers)
         source = BackupSource(
             self._repository,
             replace(plan.description, topics=self._closed),
@@ -351,32 +354,60 @@ class BackupRestore:
             if (name := group.settings.get(DEAD_LETTERS)) and name not in names
         ]
 
-    async def _with_settings(self, topic: SourceTopic) -> SourceTopic:
+    async def _with_settings(self, topic: SourceTopic, defaults: Mapping[str, str]) -> SourceTopic:
         """Return the topic with the user's settings applied, and with any retention limit lifted
         that would delete restored records at once."""
         given = {} if topic.name == self.plan.description.registry else dict(self._options.settings)
         if not topic.delay_target:
             given.pop(DELAY_TARGET, None)
-        effective = topic.effective | given
-        if "delete" in effective.get("cleanup.policy", "delete"):
-            for key in await self._exceeded(topic, effective):
-                if key in given:
-                    self.plan.notices.append(f"{topic.name}: {key}={given[key]} deletes records")
-                    continue
-                given[key] = "-1"
-                value = effective[key]
-                text = lifted_text(topic.name, key, value, "would delete restored records at once")
-                if key == "retention.ms":
-                    text += f"; a drill can keep the value with `restore --config {key}={value}`"
-                self.target.differs(text)
+        if topic.id in self.plan.uncompacted_ms and "cleanup.policy" not in given:
+            given |= self._without_compaction(topic, given)
+        acting = {*self._options.acting, *given}
+        copied = settings.accepted(
+            topic.effective | given, topic_definition, acting, lambda t: None
+        )
+        config = config_of({**defaults, **copied})
+        exceeded = await exceeded_limits(self._repository, self.plan, self._choice, topic, config)
+        for key, value in exceeded.items():
+            if key in given:
+                self.plan.notices.append(f"{topic.name}: {key}={given[key]} deletes records")
+                continue
+            given[key] = "-1"
+            text = lifted_text(topic.name, key, str(value), "would delete restored records at once")
+            if key == "retention.ms":
+                text += f"; a drill can keep the value with `restore --config {key}={value}`"
+            self.target.differs(text)
         return replace(topic, settings=topic.settings | given)
 
-    async def _exceeded(self, topic: SourceTopic, effective: Mapping[str, str]) -> list[str]:
-        is_old = await expires_at_once(self._repository, self.plan, self._choice, topic, effective)
-        is_large = await is_too_large(self._repository, self.plan, topic, effective)
-        return ["retention.ms"] * is_old + ["retention.bytes"] * is_large
+    def _without_compaction(self, topic: SourceTopic, given: Collection[str]) -> dict[str, str]:
+        """Report a topic that became compacted, and return the settings that keep its records.
 
-    async def _try_topics(self, present: Collection[str]) -> None:
+        The switch may have been deliberate. Then the topic has keys of any age, which the policy
+        `delete` must not expire.
+        """
+        when, saved = iso(self.plan.uncompacted_ms[topic.id]), topic.effective
+        cause = (
+            f"it was not compacted at {when}, and cleanup.policy={saved['cleanup.policy']} keeps "
+            "only the last record of each key"
+        )
+        if not self._choice.all_records:
+            self.plan.notices.append(
+                f"topic {topic.name}: {cause}; to keep the others, restore with --all-records, "
+                f"--time {when} or --config cleanup.policy=delete"
+            )
+            return {}
+        keeping = {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
+        keeping = {key: value for key, value in keeping.items() if key not in given}
+        changes = ", ".join(f"{key} is {value}" for key, value in keeping.items())
+        former = [shell_word(f"{key}={saved[key]}") for key in keeping if key in saved]
+        options = " ".join(f"--config {each}" for each in former)
+        back = hint("quorate topic alter", topic.name, options=options)
+        self.target.differs(f"topic {topic.name}: {changes}, because {cause}; to undo that: {back}")
+        return keeping
+
+    async def _try_topics(
+        self, present: Collection[str], defaults: Mapping[str, str], brokers: int
+    ) -> None:
         description, target = self.plan.description, self.target
         acting = self._options.acting
         settings.accepted(
@@ -392,7 +423,6 @@ class BackupRestore:
             raise CopyRefused(
                 f"--with-setting {min(unknown)}: what is restored has no such setting"
             )
-        defaults, brokers = await target.defaults()
         self.replicas = {
             topic.name: target.replicas_of(topic, brokers) for topic in description.topics
         }

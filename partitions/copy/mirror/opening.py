@@ -14,7 +14,7 @@ from partitions.copy.cluster.copy_states import CopyState
 from partitions.copy.cluster.journal import DELAY_TOPICS, OPENED, PROMOTED, STATELESS, MirrorJournal
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.mirror import groups
-from partitions.copy.mirror.expiry import expiring_early
+from partitions.copy.mirror.expiry import exceeded_limits, expiring_early
 from partitions.copy.mirror.status import MirroredPartition
 from partitions.copy.mirror.tombstones import Doubts
 from partitions.copy.mirror.topic_settings import TopicSettings
@@ -87,7 +87,7 @@ class Opening:
         """A warning for each thing, such as the delivery of delayed records, that will not continue
         exactly as in the source cluster once the mirrored topics are open to producers."""
         self.notices: list[str] = []
-        """A message for each topic whose retention was lifted."""
+        """A message for each topic whose retention was lifted, or deletes records at once."""
         self._target = target
         self._originals = {topic.id: topic for topic in source.topics} if source else {}
         self._journals: dict[str, MirrorJournal] = {}
@@ -135,9 +135,11 @@ class Opening:
 
     async def _lift_retention(self, source: Client | None, states: Mapping[str, CopyState]) -> None:
         """Set `retention.ms` to -1 where it may at once delete records that the source keeps,
-        unless an operator has set it in the target."""
+        unless an operator has set it in the target. Name the limits that still delete records."""
         copies, originals, key = {}, {}, "retention.ms"
-        for copy in await describing.describe_topics(self._target, states.__contains__):
+        described = await describing.describe_topics(self._target, states.__contains__)
+        opened = {copy.name: copy for copy in described}
+        for copy in described:
             state = states[copy.name]
             if original := self._originals.get(state.topic_id):
                 originals[copy.name] = original
@@ -149,6 +151,8 @@ class Opening:
             await configs.alter(self._target, configs.ConfigOwnerType.TOPIC, {name: {key: "-1"}})
             effect = "may at once delete records that the source keeps"
             self.notices.append(lifted_text(name, key, copies[name].effective[key], effect))
+            opened[name] = replace(opened[name], settings=opened[name].settings | {key: "-1"})
+        self.notices += await exceeded_limits(self._target, opened)
 
     @contextmanager
     def _unless_forced(self, effect: str, is_forced: bool) -> Iterator[None]:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.client import TopicPartition, offsets
+from partitions.client import TopicPartition, offsets, topics
 from partitions.copy import copier
-from partitions.copy.backup import layout, plan, points, pruning, verification
+from partitions.copy.backup import holdings, layout, plan, points, pruning, verification
 from partitions.copy.backup.writer import BackupWriter
 from partitions.copy.copier import Copier
 from partitions.testing.reading import bounds, visible
@@ -192,6 +192,99 @@ def test_a_prune_does_not_wait_for_a_first_copy():
     tell(story)
 
 
+async def restored_bounds(site, name, partitions=1, **choice):
+    done = await site.restore(topics={"large": name}, **choice)
+    return [await bounds(site.new, name, n) for n in range(partitions)], done.differences
+
+
+async def time_before_partial_points(site, is_first):
+    """Records that arrive after the next point are too late, although their timestamps are old."""
+    await site.topic("large")
+    if not is_first:
+        await site.backup()
+    await fill(site, 20)
+    await offsets.commit(site.old, "g", {TopicPartition("large", 0): 20})
+    time_ms = site.now_ms() - 1
+    follower = Follower(site, "backup")
+    listed_ms = (await follower.next_cycle()).description.taken_ms
+    (copied,) = [at.offset for at in follower.copier.positions.values()]
+    await site.write("large", b"late", at_ms=time_ms)
+    await follower.catch_up()
+    assert await restored_bounds(site, "all", time_ms=time_ms) == ([(0, 20)], [])
+    assert (await restored_bounds(site, "part", time_ms=listed_ms))[0] == [(0, copied)]
+    assert (await committed(site.new, "g"))["part", 0] == copied < 20
+
+
+@pytest.mark.parametrize("is_first", [True, False])
+def test_only_a_listed_time_stops_at_a_partial_point(is_first):
+    tell(time_before_partial_points, is_first)
+
+
+async def replaced_while_partial(site, is_recreated):
+    await site.topic("large")
+    time_ms = await two_incomplete_points(site)
+    before, _ = await restored_bounds(site, "before", time_ms=time_ms)
+    if is_recreated:
+        await topics.delete(site.old, "large")
+        await site.topic("large")
+        await fill(site, 30)
+    await site.backup(is_full=True)
+    after, differences = await restored_bounds(site, "after", time_ms=time_ms)
+    assert after == before and len(differences) == 1
+
+
+@pytest.mark.parametrize("is_recreated", [True, False])
+def test_a_restore_stays_within_one_topic_id_and_generation(is_recreated):
+    tell(replaced_while_partial, is_recreated)
+
+
+async def hidden_by_partial_points(site, partitions=1, start=0, more=0):
+    """Another writer completes a point that the follower never builds on."""
+    await site.topic("large", partitions)
+    await fill(site, 120, partitions)
+    follower = Follower(site, "backup")
+    await follower.next_cycle()
+    await site.backup(rate=10_000)
+    for number in range(partitions):
+        await site.old.delete_records("large", number, start)
+    await fill(site, more)
+    for _ in range(2):
+        await follower.next_cycle()
+    await follower.process.kill()
+    assert (await verification.verify(site.process().repository)).differences
+    for name in ("newest", "pruned"):
+        found, differences = await restored_bounds(site, name, partitions)
+        assert found == [(start, 120 // partitions)] * partitions and len(differences) == more
+        await pruning.prune(site.process().repository, before_ms=None)
+
+
+@pytest.mark.parametrize("case", [(1, 0, 0), (1, 3, 0), (1, 0, 1), (40, 0, 0)], ids=str)
+def test_partial_points_hide_no_records_of_another_writer(case):
+    tell(hidden_by_partial_points, *case)
+
+
+async def trimmed_while_postponed(site):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(copier, "READ_PARTITIONS", 1)
+        await hidden_by_partial_points(site, 24, start=3)
+
+
+def test_another_writer_revives_no_trimmed_record():
+    tell(trimmed_while_postponed)
+
+
+async def pruned_after_a_deletion(site):
+    await hidden_by_partial_points(site)
+    await topics.delete(site.old, "large")
+    await site.backup()
+    await pruning.prune(site.process().repository, before_ms=None, keep=2)
+    assert await restored_bounds(site, "deleted") == ([(0, 120)], [])
+
+
+def test_a_prune_keeps_what_the_restore_of_a_kept_point_reads():
+    tell(pruned_after_a_deletion)
+
+
 async def overtaken_between_cycles(site, kind, is_first):
     await site.topic("large")
     if not is_first:
@@ -251,12 +344,22 @@ def test_a_cycle_with_many_small_partitions_runs_to_its_end(monkeypatch):
 
 
 MUTANTS = [
+    (holdings.extend_to_time, "at not in bounded", "True", (time_before_partial_points, True)),
+    (plan._holdings, "is_listed and before", "False", (time_before_partial_points, False)),
+    (
+        holdings.extend_from_earlier,
+        "max(own.start, other.start)",
+        "other.start",
+        (hidden_by_partial_points, 1, 3),
+    ),
+    (Copier._postpone, "task.start <=", "0 <=", (trimmed_while_postponed,)),
+    (pruning._Prune._with_suppliers, "return lowest", "return index", (pruned_after_a_deletion,)),
     (Copier.follow, "max(interval_s, COPY_S)", "inf", (small_beside_large, "mirror")),
     (Copier._postpone, "is_served and", "", (small_behind_many_large,)),
     (Copier._advance_time, "task.reading.offset < span.end", "False", (groups_beside_large,)),
     (Copier._cycle, "self.positions, lacking", "self.positions, []", (incomplete_point,)),
     (Copier._tasks, "begun.skips", "0", (overtaken_in_each_cycle,)),
-    (plan._planned, "faults.append(fault)", "pass", (incomplete_point,)),
+    (plan._partition, "held.is_partial", "False", (incomplete_point,)),
     (pruning._Prune._with_complete_points, "at < index", "False", (pruned_while_incomplete,)),
     (BackupWriter._may_finish, ">= saved[p].offset", ">= 0", (full_backup,)),
     (

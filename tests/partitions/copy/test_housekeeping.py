@@ -7,7 +7,7 @@ import pytest
 from metadata.input.dates import iso
 from partitions.client import TopicPartition, offsets, topics
 from partitions.copy import batches, copier
-from partitions.copy.backup import expiry, verification
+from partitions.copy.backup import expiry, history, verification
 from partitions.copy.backup.loss_warnings import Accidents
 from partitions.copy.backup.restore import RestoreOptions
 from partitions.copy.backup.target import BackupTarget
@@ -172,6 +172,60 @@ async def cut_before_a_young_record(site):
 
 def test_records_after_the_restored_time_keep_no_segment_alive():
     tell(cut_before_a_young_record)
+
+
+async def rolled_for_compaction(site, ages_h, lag_h, is_nightly):
+    await site.check_retention_every(HOUR_MS)
+    own = {"cleanup.policy": "compact,delete", "max.compaction.lag.ms": str(lag_h * HOUR_MS)}
+    await site.topic("t", 1, own | {"retention.ms": str(10 * HOUR_MS)})
+    for age_h in ages_h:
+        await site.write("t", Record(key=b"%d" % age_h), at_ms=site.now_ms() - age_h * HOUR_MS)
+        if is_nightly:
+            await site.backup()
+    await site.backup()
+    assert len((await site.restore()).differences) == (is_nightly or ages_h[0] - ages_h[1] > lag_h)
+
+
+@pytest.mark.parametrize("case", [([11, 9], 1, False), ([11, 9], 5, False), ([11, 9], 5, True)])
+def test_the_compaction_lag_rolls_by_timestamps_and_between_writes_by_the_clock(case):
+    tell(rolled_for_compaction, *case)
+
+
+def test_a_restore_does_not_repeat_a_mistaken_compaction(monkeypatch):
+    async def story(site):
+        for _ in range(3):
+            await site.backup()
+        for name, own in ("t", AN_HOUR), ("table", COMPACTED):
+            await site.topic(name, 1, own)
+            await site.write(name, Record(key=b"k", value=b"v"))
+        when = iso((await site.backup()).description.taken_ms)
+        await site.configure("t", COMPACTED)
+        for _ in range(5):
+            await site.backup()
+
+        async def restore(topic, name, given, all_records=True):
+            options = RestoreOptions(settings=given)
+            done = await site.restore(
+                topics={topic: name}, all_records=all_records, options=options
+            )
+            own = await settings_of(site.new, name)
+            keys = "cleanup.policy", "retention.ms", "retention.bytes"
+            return [own.get(key) for key in keys], done.differences, done.plan.notices
+
+        own, (difference,), _ = await restore("t", "all", {})
+        assert own == ["delete", "-1", "-1"] and difference.endswith(
+            "`quorate topic alter all --config cleanup.policy=compact "
+            f"--config retention.ms={HOUR_MS} --config retention.bytes=-1`"
+        )
+        own, differences, (notice,) = await restore("t", "plain", {}, all_records=False)
+        assert (own[0], differences) == ("compact", []) and f"--time {when}" in notice
+        assert (await restore("t", "limited", AN_HOUR))[0] == ["delete", str(HOUR_MS), "-1"]
+        for topic, given in ("t", COMPACTED), ("table", {}):
+            own, differences, notices = await restore(topic, topic, given)
+            assert (own[0], differences, notices) == ("compact", [], [])
+
+    monkeypatch.setattr(history, "SAMPLES", 1)
+    tell(story)
 
 
 # --- retention at a promotion
@@ -489,15 +543,11 @@ def test_a_restarted_mirror_knows_its_first_copies():
 
 
 MUTANTS = [
-    (FirstSegment.rolls, "self.size + size > self.bytes_max", "False", (old_topic, BY_SIZE, True)),
-    (
-        FirstSegment.rolls,
-        "time_ms - self.first_ms > self._ms_max",
-        "False",
-        (old_topic, BY_TIME, True),
-    ),
-    (expiry._fill, "stored.end > span.end", "False", (cut_before_a_young_record,)),
-    (expiry._loses_a_segment, "(False, True)", "(False,)", (segment_filled_by_markers, 8, True)),
+    (expiry._add, "segment.rolls_when_idle", "False", (rolled_for_compaction, [11, 9], 5, True)),
+    (FirstSegment.rolls, "self.size + size", "size", (old_topic, BY_SIZE, True)),
+    (FirstSegment.rolls, "self._first_ms", "-1", (old_topic, BY_TIME, True)),
+    (expiry._add, "or is_cut", "", (cut_before_a_young_record,)),
+    (expiry._expires, "(False, True)", "(False,)", (segment_filled_by_markers, 8, True)),
     (Accidents._as_of, "while low < high", "while False", (mistaken_setting, {}, AN_HOUR)),
     (expiring_early, "here[at] <= there[at]", "True", (promoted_transactions, [2], {}, True)),
     (expiring_early, " or is_alike", "", (overdue_segment, True)),

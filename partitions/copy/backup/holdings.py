@@ -1,0 +1,160 @@
+"""Answers which records of a partition a backup has for a time.
+
+One recovery point does not tell: it may be partial, and the rest may be in later points, or in an
+earlier one of another writer. Points only add to each other within one topic id and generation.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from math import inf
+from typing import Final
+
+from partitions.copy.backup import history, layout
+from partitions.copy.backup.layout import PartitionCopy, RecoveryPoint
+from partitions.copy.backup.packed import PackedList
+from partitions.copy.backup.repository import Repository
+from partitions.copy.model import CopyFault, CopyFaultKind, OffsetSpan, SourcePartition
+
+MISSES_MAX: Final = 16
+"""A search gives up after this many recovery points that do not continue a partition's copy. One is
+not enough, because the points of two writers alternate."""
+
+
+@dataclass
+class Holding:
+    """The offsets from `start` up to `end` that a backup has of one partition."""
+
+    topic: str
+    copy: PartitionCopy | None = None
+    start: int = 0
+    end: int = 0
+    source_end_min: int = 0
+    source_end_max: float = inf
+    """Bounds of the source's end offset at the time. Between them, only timestamps can tell."""
+    fault: CopyFault | None = None
+    """The reason why the recovery point that reaches `end` has no more."""
+    obstacle: str = ""
+    """The reason why later recovery points do not continue the copy."""
+    skipped: range = range(0)
+    """Offsets that the source had at the time, and deleted before its first copy began."""
+    supplier: int = -1
+    """The index of the recovery point that reaches `end`."""
+    misses: int = 0
+
+    @property
+    def is_partial(self) -> bool:
+        """Whether the source may have had more."""
+        return self.end < self.source_end_max
+
+    def is_same_copy(self, other: Holding) -> bool:
+        """Return whether the records of both belong to one history of the partition."""
+        return not (self.copy and other.copy) or self.copy.generation == other.copy.generation
+
+    def extend(self, other: Holding) -> None:
+        """Add the further records that another recovery point has."""
+        end = int(min(other.end, self.source_end_max))
+        if other.copy and end >= self.end:
+            self.fault = other.fault
+            if not self.copy:
+                self.skipped = range(self.start, min(other.start, self.source_end_min))
+                self.copy, self.start = other.copy, min(end, max(self.start, other.start))
+            if end > self.end:
+                self.end, self.supplier, self.misses, self.obstacle = end, other.supplier, 0, ""
+
+
+Holdings = dict[SourcePartition, Holding]
+
+
+def holdings_in(point: RecoveryPoint, index: int) -> Holdings:
+    """Return what the recovery point with this index has by itself."""
+    faults: dict[tuple[str, int | None], list[CopyFault]] = {}
+    for fault in point.faults:
+        if fault.kind in (CopyFaultKind.UNAVAILABLE, CopyFaultKind.HIDDEN):
+            faults.setdefault((fault.topic, fault.partition), []).append(fault)
+    found = {}
+    for topic in point.description.topics:
+        for (at, span), copy in zip(topic.spans(), point.copies[topic.id], strict=True):
+            own = faults.get((topic.name, at.partition)) or faults.get((topic.name, None), [])
+            unread = own[0].start if own else 0
+            span = span or OffsetSpan(unread, unread)
+            end = max([span.end, *[fault.end for fault in own]])
+            found[at] = held = Holding(topic.name, copy, span.start, span.end, end, supplier=index)
+            held.fault = own[0] if own else None
+            # A fault that begins earlier has the end of a first copy (`with_first_ends`).
+            if not own or span.end <= own[0].start <= own[0].end:
+                held.source_end_max = end
+    return found
+
+
+async def extend_to_time(
+    repository: Repository, keys: PackedList[str], index: int, held: Holdings, time_ms: int | None
+) -> None:
+    """Extend `held`, which is of the recovery point `keys[index]`, by all that the other points
+    have for `time_ms`. None means the newest state."""
+    await extend_from_earlier(repository, keys, index, held)
+    waiting, bounded = dict(held), set[SourcePartition]()
+    for later in range(index + 1, len(keys)):
+        if not waiting:
+            break
+        is_after = time_ms is not None and layout.time_of(keys[later]) > time_ms
+        for at, own, other in await _paired(repository, keys, later, waiting):
+            if time_ms is None:
+                own.start = max(own.start, other.start)
+                own.end = max(own.end, own.start)
+            if at not in bounded:
+                own.source_end_max = max(other.source_end_max, own.source_end_min)
+            # What the source got after this point is too late, whatever its timestamps are.
+            if is_after and own.source_end_max < inf:
+                bounded.add(at)
+            if own.copy and other.copy and other.copy.first > own.end:
+                own.obstacle, own.misses = "trimmed", own.misses + 1
+            else:
+                own.extend(other)
+            if at in bounded and not own.is_partial:
+                own.obstacle = ""
+                del waiting[at]
+
+
+async def extend_from_earlier(
+    repository: Repository, keys: PackedList[str], index: int, held: Holdings
+) -> None:
+    """Extend the partial entries of `held` by what the points before `keys[index]` have."""
+    # Without a copy or an answer from its leader, it is unknown where a partition begins.
+    waiting = {
+        at: own for at, own in held.items() if own.is_partial and (own.copy or own.source_end_min)
+    }
+    for earlier in range(index - 1, -1, -1):
+        if not waiting:
+            break
+        for at, own, other in await _paired(repository, keys, earlier, waiting):
+            if other.copy and other.end > own.end:
+                own.extend(other)
+                own.start = min(own.end, max(own.start, other.start))
+                own.source_end_min = max(own.source_end_min, own.end)
+            if not own.is_partial or not other.is_partial:
+                del waiting[at]
+    for own in held.values():
+        own.obstacle, own.misses = "", 0
+
+
+async def _paired(
+    repository: Repository, keys: PackedList[str], index: int, waiting: Holdings
+) -> list[tuple[SourcePartition, Holding, Holding]]:
+    """Pair the entries of `waiting` with a recovery point's entries for the same copies. Copies
+    that too many points have lacked are removed from `waiting`."""
+    point = await history.point_or_damage(repository, keys[index])
+    if not isinstance(point, RecoveryPoint):
+        return []  # If no other point has its records, the holding stays partial.
+    others, left_out, pairs = holdings_in(point, index), {*point.description.left_out}, []
+    for at, own in list(waiting.items()):
+        other = others.get(at)
+        if own.misses >= MISSES_MAX:
+            del waiting[at]
+        elif other and own.is_same_copy(other):
+            pairs.append((at, own, other))
+        elif other:
+            own.obstacle, own.misses = "copied anew", own.misses + 1
+        elif own.topic not in left_out:
+            own.misses += 1
+    return pairs
