@@ -18,31 +18,29 @@ from partitions.storage.retention import is_expired, is_surplus
 from partitions.storage.rolling import log_config
 
 
-async def exceeded_limits(
+async def deletes_at_once(
     repository: Repository,
     plan: RestorePlan,
     choice: RestoreSelection,
     topic: SourceTopic,
     config: TopicConfig,
-) -> dict[str, int]:
-    """Return the settings of `config` that would delete a whole log segment of a restored topic.
+    key: str,
+) -> bool:
+    """Return whether the retention limit `key` would delete a log segment of a restored topic.
     With `--all-records`, which asks for expired records, one of those is enough.
 
     A segment that had already expired at the recovery point counts too, because the point may have
     the mistaken retention that the restore is to undo.
     """
-    limits, now_ms, found = log_config(config), repository.network.wall_ms(), {}
+    limits, now_ms = log_config(config), repository.network.wall_ms()
     logs = [(repository, config, plan.segments[at], span) for at, span in topic.spans() if span]
-    times = (
-        each.latest_ms if each.oldest_ms < 0 else each.oldest_ms for each in plan.of_topic(topic)
-    )
-    if any(time_ms >= 0 and is_expired(limits, time_ms, now_ms) for time_ms in times):
-        if choice.all_records or any(await repository.each(partial(_expires, *e) for e in logs)):
-            found["retention.ms"] = limits.retention_ms
-    if limits.retention_bytes >= 0:
-        if any(await repository.each(partial(_is_too_large, *each) for each in logs)):
-            found["retention.bytes"] = limits.retention_bytes
-    return found
+    if key == "retention.bytes":
+        works = [partial(_is_too_large, *each) for each in logs]
+        return limits.retention_bytes >= 0 and any(await repository.each(works))
+    times = (time_ms for e in plan.of_topic(topic) for time_ms in (e.oldest_ms, e.latest_ms))
+    if not any(time_ms >= 0 and is_expired(limits, time_ms, now_ms) for time_ms in times):
+        return False
+    return choice.all_records or any(await repository.each(partial(_expires, *e) for e in logs))
 
 
 async def _expires(

@@ -22,7 +22,7 @@ from metadata.settings.tiering import URL
 from partitions.client import Client, configs, imports, users
 from partitions.copy.backup import clients, layout, own_credentials
 from partitions.copy.backup.encryption import Passphrase
-from partitions.copy.backup.expiry import exceeded_limits
+from partitions.copy.backup.expiry import deletes_at_once
 from partitions.copy.backup.files import STORE, USERS
 from partitions.copy.backup.history import index_at, point_keys
 from partitions.copy.backup.layout import BackupSegment, RecoveryPoint
@@ -362,18 +362,19 @@ class BackupRestore:
             given.pop(DELAY_TARGET, None)
         if topic.id in self.plan.uncompacted_ms and "cleanup.policy" not in given:
             given |= self._without_compaction(topic, given)
-        acting = {*self._options.acting, *given}
-        copied = settings.accepted(
-            topic.effective | given, topic_definition, acting, lambda t: None
-        )
-        config = config_of({**defaults, **copied})
-        exceeded = await exceeded_limits(self._repository, self.plan, self._choice, topic, config)
-        for key, value in exceeded.items():
+        acting, plan = self._options.acting, self.plan
+        saved = {**defaults}
+        saved |= settings.accepted(topic.effective, topic_definition, acting, lambda text: None)
+        # In this order, because `retention.ms` also rolls the segments of a tiered topic.
+        for key in ("retention.ms", "retention.bytes"):
+            config = config_of(saved | given)
+            if not await deletes_at_once(self._repository, plan, self._choice, topic, config, key):
+                continue
             if key in given:
                 self.plan.notices.append(f"{topic.name}: {key}={given[key]} deletes records")
                 continue
-            given[key] = "-1"
-            text = lifted_text(topic.name, key, str(value), "would delete restored records at once")
+            given[key], value = "-1", saved[key]
+            text = lifted_text(topic.name, key, value, "would delete restored records at once")
             if key == "retention.ms":
                 text += f"; a drill can keep the value with `restore --config {key}={value}`"
             self.target.differs(text)

@@ -61,7 +61,7 @@ MUTANTS = [
     (plan._partition, "missing and not choice.skips_damage", "False", "a_missing_object"),
     (plan._partition, "max(start, held.source_end_min)", "start", "a_time_cuts"),
     (BackupRestore._check_names, "topic.name in present", "False", "nothing_is_overwritten"),
-    (BackupRestore._with_settings, "exceeded.items()", "()", "old_records"),
+    (BackupRestore._with_settings, "not await", "True or await", "old_records"),
     (BackupRestore._history, "is_later and", "False and", "a_time_keeps"),
     (BackupRestore._begun_with, "and copy_state.restore", "and False", "an_interrupted_restore"),
     (schemas.Additions.check, "not is_same(first, each.schema)", "False", "schemas_are_added"),

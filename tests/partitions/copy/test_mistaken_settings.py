@@ -125,9 +125,10 @@ class Accident:
         notices, differences = " ".join(done.plan.notices), " ".join(done.differences)
         count = sum(time_ms is None or each <= time_ms for each in self.times)
         await self.check_records(count, "", may_compact=self.was_compacted or POLICY in notices)
-        assert "behind" not in differences
+        assert "behind" not in differences, "restored records are said to be missing"
         has_switched = self.is_compacted > self.was_compacted and time_ms not in self.times
-        assert (POLICY in (differences if all_records else notices)) == has_switched
+        is_named = POLICY in (differences if all_records else notices)
+        assert is_named == has_switched, "a switch to compaction, and only that, must be named"
         # With --all-records, one expired record lifts the limit. Compaction may shrink a log first.
         exact = LIMITS[:1] if self.was_compacted or self.is_compacted else LIMITS
         for key in [key for key in exact if f"{key} is -1" in differences and not all_records]:
