@@ -256,7 +256,7 @@ async def open_store(
             tls=protection if tls else None,
             alternate_secret=protection.alternate_peer_secret,
         )
-        others = StorePeers(host.fs, host, address, moved)
+        others = StorePeers(host.fs, host, address, moved, is_syncobj=objects is not None)
         return _Opened(host, others, limits, protection, objects, is_loopback(where[0]))
 
     # A recovery would apply the log for a second time to the program's own objects.

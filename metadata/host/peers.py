@@ -73,11 +73,19 @@ class StorePeers:
     """Keeps the other members' addresses up to date, in the host and on disk."""
 
     def __init__(
-        self, fs: FileSystem, host: RaftHost, address: str, moved: Mapping[str, str] | None = None
+        self,
+        fs: FileSystem,
+        host: RaftHost,
+        address: str,
+        moved: Mapping[str, str] | None = None,
+        *,
+        is_syncobj: bool = False,
     ) -> None:
         """Load the members' last known addresses from the data directory. `address` is this
         member's own address, and `moved` maps old addresses to new ones for members that have moved
-        (validated by `checked_moves`)."""
+        (validated by `checked_moves`). With `is_syncobj`, messages name the calls of a SyncObj."""
+        self._is_syncobj = is_syncobj
+        self._add = "addNodeToCluster" if is_syncobj else "add_member"
         self._moved = moved or {}
         self._address = normal(address)
         self._changed = Wake()
@@ -123,7 +131,8 @@ class StorePeers:
         if unknown := {*map(normal, peers)} - known:
             log.warning(
                 "this directory's store exists already, and these peers are not known as its "
-                "members: they share no keys or locks with it unless `add_member` has added them",
+                "members: they share no keys or locks with it unless they have been added",
+                add_with=self._add,
                 peers=sorted(unknown),
                 members=sorted(self._addresses.values()),
             )
@@ -148,9 +157,15 @@ class StorePeers:
             for other in sorted(others):
                 nursery.start_soon(self._ask_whether_moved, other, connections)
         if self._was_listed_at != self._address:
+            wrong = f"this is the directory of the member at {listed_at}, not {self._address}"
+            if self._is_syncobj:
+                raise Misconfigured(
+                    f"{wrong}. To move it, call `removeNodeFromCluster` and `addNodeToCluster` at "
+                    "a running member, and start this one with an empty directory. To only bind "
+                    "another address, use `bindAddress`"
+                )
             raise Misconfigured(
-                f"this is the directory of the member at {listed_at}, not {self._address}. To move "
-                f"it, first call `update_member` "
+                f"{wrong}. To move it, first call `update_member` "
                 f"({hint('quorate meta member update', listed_at, self._address)}) "
                 "at a running member. If a majority has moved, open each with `moved` (--moved). "
                 "To only bind another address, use `listen`"
@@ -208,7 +223,7 @@ class StorePeers:
             if membership.in_doubt() and not await self._is_needed(member, connections):
                 raise Removed(
                     "this member was removed from the store, or replaced. To add it again, call "
-                    "`add_member` at another member, and start this one with an empty directory"
+                    f"`{self._add}` at another member, and start this one with an empty directory"
                 )
 
     async def _is_needed(self, member: StoreMember, connections: StoreConnections) -> bool:

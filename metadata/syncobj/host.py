@@ -10,16 +10,16 @@ import os
 import threading
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
-from itertools import count
 from typing import Any, Final, NamedTuple
 
 import trio
 from pysyncobj.config import FAIL_REASON, SyncObjConf
 
+from metadata.host.bootstrap import PAUSE_MAX_S, REMINDER_S
 from metadata.host.green_threads import refuse_green_threads
 from metadata.host.member import LocalStore
 from metadata.host.opening import open_store
-from metadata.store.errors import Closed, Refused, StoreError, TooLarge
+from metadata.store.errors import Closed, MemberLost, NotAMember, Refused, StoreError, TooLarge
 from metadata.store.operations import CallObjects
 from metadata.store.values import MemberStatus
 from metadata.syncobj.loops import Loop, ThreadLoop, TickedLoop
@@ -39,6 +39,15 @@ BATCH_MAX: Final = 1000
 the event loop."""
 QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
 """Queued arguments may total this many bytes; `commandsQueueSize` limits the count of calls."""
+NOT_ADDED: Final = (
+    "this node waits to be added to its partners' cluster: call `addNodeToCluster` on one of them, "
+    "which needs `dynamicMembershipChange=True`. Editing their lists of partners adds nobody"
+)
+LOST: Final = (
+    "the cluster knows {} with another directory, which was lost or is not the one given here. If "
+    "it is lost for good: call `removeNodeFromCluster` and then `addNodeToCluster` on another "
+    "node, which needs `dynamicMembershipChange=True`, and start this one again"
+)
 OnDone = Callable[[Any, int], None]
 """PySyncObj's callback, which gets a call's result and a FAIL_REASON."""
 
@@ -255,10 +264,11 @@ class SyncObjHost:
         """Open this process's Raft member, and run it until it is cancelled.
 
         If opening fails, retry up to `maxBindRetries`: an earlier process may still hold the port
-        or the data directory.
+        or the data directory. A node that its partners do not know waits until they add it.
         """
         conf, location = self.conf, self.location
-        for attempt in count(1):
+        attempt, remind_at = 0, trio.current_time()
+        while True:
             try:
                 async with open_store(
                     location.directory,
@@ -270,7 +280,15 @@ class SyncObjHost:
                     objects=self.objects,
                 ) as self.store:
                     await self._serve(self.store)
+            except NotAMember:
+                if trio.current_time() >= remind_at:
+                    log.warning(NOT_ADDED, address=location.address, partners=location.peers)
+                    remind_at = trio.current_time() + REMINDER_S
+                await trio.sleep(PAUSE_MAX_S)
+            except MemberLost:
+                raise MemberLost(LOST.format(location.address)) from None
             except (Misconfigured, OSError) as error:
+                attempt += 1
                 if self.store is not None or attempt == conf.maxBindRetries:
                     raise
                 if attempt == 1:
@@ -296,13 +314,7 @@ class SyncObjHost:
         tell(self.conf.onReady)
 
     def _turned(self, now: SoftState) -> None:
-        """React to a change of leader, or to this member's replica going offline."""
-        assert self.store is not None
-        reason = self.store.member.replica.offline_reason
-        if reason and not self._closing:
-            log.error("this member's replicated objects are out of service", reason=reason)
-            self.failure = StoreError(reason)
-            self._scope.cancel()
+        """Tell the program if this member's role has changed."""
         old, self.state = self.state, _STATES[now.role]
         if old != self.state:
             tell(self.conf.onStateChanged, old, self.state)

@@ -179,7 +179,9 @@ class SyncObj(metaclass=_StartAfterInit):
         accepted but not used: see docs/embed/pysyncobj.md.
         """
         if selfNode is None:
-            raise SyncObjException("a program without an address cannot be a member: see connect()")
+            raise SyncObjException(
+                "a program without an address cannot be a member: use quorate.store.connect()"
+            )
         me, others = _address(selfNode), sorted({_address(node) for node in otherNodes})
         conf = (
             SyncObjConf(**vars(conf)) if conf else SyncObjConf()
@@ -422,8 +424,8 @@ class SyncObj(metaclass=_StartAfterInit):
         return any(each.reachable and each.address == node.id for each in self.__host.members())
 
     def addNodeToCluster(self, node: str | Node, callback: OnDone | None = None) -> None:
-        """Add a member at this address. Then start the program there, with the others'
-        addresses."""
+        """Add a member at this address. The program there needs the others' addresses, and may
+        start before or after this call."""
         self.__change_members(LocalStore.add_member, node, callback)
 
     def removeNodeFromCluster(self, node: str | Node, callback: OnDone | None = None) -> None:

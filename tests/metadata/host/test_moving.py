@@ -41,7 +41,7 @@ async def test_peers_that_are_no_members_do_not_pass_silently(tmp_path):
         with capture_logs() as logs:
             async with open_store(tmp_path, me, peers) as store:
                 assert await listed(store) == {me}
-        assert [each["peers"] for each in logs if "add_member" in each["event"]] == named
+        assert [each["peers"] for each in logs if each.get("add_with") == "add_member"] == named
 
 
 @asynccontextmanager

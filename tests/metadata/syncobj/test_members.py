@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import socket
 from collections.abc import Callable
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +13,6 @@ import pysyncobj
 import pytest
 from pysyncobj.batteries import ReplCounter
 
-import metadata.blocking
 from metadata.syncobj import (
     FAIL_REASON,
     SyncObj,
@@ -21,6 +21,7 @@ from metadata.syncobj import (
     SyncObjException,
     replicated,
 )
+from metadata.syncobj.host import NOT_ADDED
 from raftlog import free_ports
 from raftlog.errors import Misconfigured
 from tests.live.waiting import wait_for
@@ -64,6 +65,40 @@ def test_a_member_comes_and_another_goes() -> None:
             first.addNodeToCluster("nonsense")
     first.removeNodeFromCluster(third, heard)
     assert heard.next()[1] == FAIL_REASON.REQUEST_DENIED, "it has ended"
+
+
+def test_a_node_that_starts_before_it_is_added_waits_and_joins(logged):
+    old, new, moved = (f"127.0.0.1:{port}" for port in free_ports.pick(3))
+    with ExitStack() as running:
+
+        def begin(address, *partners, **settings):
+            conf = SyncObjConf(dynamicMembershipChange=True, maxBindRetries=1, **settings)
+            program = SyncObj(address, partners, conf, [counter := ReplCounter()])
+            running.callback(program.destroy_synchronous)
+            return program, counter
+
+        def failure_of(program):
+            wait_for(lambda: program._SyncObj__host.failure, PATIENCE_S, "its failure")
+            return str(program._SyncObj__host.failure)
+
+        first, visits = begin(old)
+        visits.add(41, sync=True, timeout=PATIENCE_S)
+        second, copy = begin(new, old)
+        wait_for(lambda: logged(NOT_ADDED), PATIENCE_S, "its advice")
+        first.destroy_synchronous()
+        first, visits = begin(old, new)
+        assert visits.inc(sync=True, timeout=PATIENCE_S) == 42
+        assert not first.otherNodes and not second.isReady(), "a longer list adds nobody"
+        first.addNodeToCluster(new)
+        assert copy.inc(sync=True, timeout=PATIENCE_S) == 43
+
+        second.destroy_synchronous()
+        misplaced, _ = begin(moved, old, directory=f"syncobj-{new}")
+        assert "call `removeNodeFromCluster`" in failure_of(misplaced)
+        second, copy = begin(new)
+        assert copy.inc(sync=True, timeout=PATIENCE_S) == 44
+        first.removeNodeFromCluster(new)
+        assert "call `addNodeToCluster`" in failure_of(second)
 
 
 def test_all_calls_hear_that_their_program_has_ended(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -143,7 +178,12 @@ def test_a_lost_directory(tmp_path: Path) -> None:
     counters = [ReplCounter() for _ in addresses]
 
     def begin(number: int) -> Any:
-        return SyncObj(addresses[number], addresses, SyncObjConf(), [counters[number]])
+        return SyncObj(
+            addresses[number],
+            addresses,
+            SyncObjConf(dynamicMembershipChange=True),
+            [counters[number]],
+        )
 
     programs = [begin(number) for number in range(3)]
     assert counters[0].inc(sync=True, timeout=PATIENCE_S) == 1
@@ -152,10 +192,14 @@ def test_a_lost_directory(tmp_path: Path) -> None:
     counters[2] = ReplCounter()
     programs[2] = begin(2)
     wait_for(lambda: programs[2]._SyncObj__host.failure, PATIENCE_S, "a refusal")
-    with pytest.raises(SyncObjException, match="replace_member"):
+    with pytest.raises(
+        SyncObjException, match="`removeNodeFromCluster` and then `addNodeToCluster`"
+    ):
         programs[2].waitReady()
-    with metadata.blocking.connect(addresses[0]) as store:
-        store.replace_member(addresses[2])
+    heard = Answers()
+    for change in (programs[0].removeNodeFromCluster, programs[0].addNodeToCluster):
+        change(addresses[2], heard)
+        assert heard.next() == (None, FAIL_REASON.SUCCESS)
     counters[2] = ReplCounter()
     programs[2] = begin(2)
     assert counters[2].inc(sync=True, timeout=PATIENCE_S) == 2
