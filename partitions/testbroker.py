@@ -173,16 +173,20 @@ class Kafka:
         """Create the topics, schemas and other resources that `file` declares, by running the
         command `quorate apply` on it. Topics get at most as many replicas as there are brokers.
         Raises RuntimeError with the command's error output if it fails."""
-        options = [
-            f"--bootstrap={self._own_bootstrap}",
-            f"--client-config={self._client_config}",
-            f"--max-replicas={self.bootstrap.count(',') + 1}",
-        ]
+        options = [f"--max-replicas={self.bootstrap.count(',') + 1}"]
         if _has_schemas(Path(file)):
             for registry in self._registries[-1:]:  # It is not the test that asks for it.
                 registry.bootstrap = self._own_bootstrap
             options.append(f"--schema-registry={self.schema_registry}")
-        _run("apply", os.path.abspath(file), *options, *OF_CLIENTS)
+        self._run("apply", os.path.abspath(file), *options)
+
+    def _run(self, *arguments: str) -> None:
+        """Run `quorate` on these brokers. Raises RuntimeError with its error output if it fails."""
+        cluster = f"--bootstrap={self._own_bootstrap}", f"--client-config={self._client_config}"
+        command = _command("cli.main", *arguments, *cluster, *OF_CLIENTS)
+        done = subprocess.run(command, input=b"", capture_output=True, check=False)
+        if done.returncode:
+            raise RuntimeError(done.stderr.decode(errors="replace").strip())
 
     def topics(self) -> set[str]:
         """Return the names of all topics except internal ones."""
@@ -429,14 +433,6 @@ def _as_text(settings: Mapping[str, object] | None) -> dict[str, str]:
 def _command(module: str, *arguments: str) -> list[str]:
     launcher = run_path(str(Path(__file__).parent.parent / "raftlog/launcher/run.py"))
     return list(launcher["command"](module, *arguments))
-
-
-def _run(*arguments: str) -> None:
-    """Run `quorate`. Raises RuntimeError with its error output if it fails."""
-    command = _command("cli.main", *arguments)
-    done = subprocess.run(command, input=b"", capture_output=True, check=False)
-    if done.returncode:
-        raise RuntimeError(done.stderr.decode(errors="replace").strip())
 
 
 @contextmanager

@@ -322,6 +322,17 @@ def send():
 def test_without_a_fixture():
     assert send() is None
 
+def test_without_losing_what_the_import_made():
+    from confluent_kafka import Consumer, TopicPartition
+    from conftest import CLUSTER, producer
+
+    producer.produce("early", "second", partition=1)
+    assert producer.flush(60) == 0
+    consumer = Consumer(CLUSTER | {"group.id": "reader"})
+    consumer.assign([TopicPartition("early", 1, 0)])
+    assert [each.value() for each in consumer.consume(2, 60)] == [b"first", b"second"]
+    consumer.close()
+
 @pytest.mark.kafka_broker(settings={"num.partitions": 2})
 def test_other_cluster(kafka):
     assert ":PORT" not in kafka.bootstrap
@@ -337,16 +348,52 @@ def test_faults(kafka):
 """
 
 
-def run_at_port(project, port, *arguments):
+CONNECTS_ON_IMPORT = """
+import os, socket, sys
+from confluent_kafka import Producer, admin
+
+CLUSTER = {"bootstrap.servers": "127.0.0.1:PORT", "log_level": 0}
+is_controller = "-n1" in sys.argv and "PYTEST_XDIST_WORKER" not in os.environ
+with socket.socket() as probe:
+    assert bool(probe.connect_ex(("127.0.0.1", PORT))) == is_controller
+if not is_controller:
+    client = admin.AdminClient(CLUSTER)
+    client.create_topics([admin.NewTopic("early", 2)])["early"].result(60)
+    producer = Producer(CLUSTER | {"enable.idempotence": True})
+    producer.produce("early", "first", partition=1)
+    assert producer.flush(60) == 0
+"""
+SHOWS_THE_PORT = """
+import atexit, socket
+
+def is_up():
+    with socket.socket() as probe:
+        return not probe.connect_ex(("127.0.0.1", PORT))
+
+atexit.register(print, "up at the import:", is_up())
+"""
+OWN_SETTING = """
+def pytest_addoption(parser):
+    parser.addini("kafka_port", "The port of our container.")
+
+def pytest_configure(config):
+    assert config.getini("kafka_port") == "PORT"
+    atexit.register(print, "up later:", is_up())
+"""
+
+
+def run_at_port(project, port, *arguments, conftest=""):
+    (project / "conftest.py").write_text(conftest.replace("PORT", str(port)))
     (project / "test_fixed.py").write_text(FIXED.replace("PORT", str(port)))
     (project / "pytest.ini").write_text(f"[pytest]\nkafka_port = {port}")
     return run(project, "test_fixed.py", *arguments, limit_s=SESSION_S)
 
 
 @pytest.mark.guard
-@pytest.mark.parametrize(("arguments", "count"), [((), 3), (("-n1", "-k", "without"), 1)])
-def test_a_fixed_port_leads_to_the_cluster_of_the_session(project, arguments, count):
-    done = run_at_port(project, free_ports.pick(1)[0], *arguments)
+@pytest.mark.parametrize(("arguments", "count"), [((), 4), (("-n1", "-k", "without"), 2)])
+def test_a_fixed_port_leads_to_the_cluster_of_the_session(project, arguments, count, monkeypatch):
+    monkeypatch.delenv("PYTEST_XDIST_WORKER", raising=False)
+    done = run_at_port(project, free_ports.pick(1)[0], *arguments, conftest=CONNECTS_ON_IMPORT)
     assert done.returncode == 0 and f"{count} passed" in done.stdout, done.stdout + done.stderr
     assert left(project) == []
 
@@ -361,6 +408,24 @@ def test_a_fixed_port_that_is_taken_ends_the_session(project, host):
         done = run_at_port(project, port)
     assert done.returncode == pytest.ExitCode.USAGE_ERROR
     assert f"kafka_port: port {port} is in use on {host}" in done.stderr
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize(("option", "is_up"), [("--help", False), ("-VV", False), ("--co", True)])
+def test_a_fixed_port_is_served_only_if_tests_are_imported(project, option, is_up):
+    done = run_at_port(project, free_ports.pick(1)[0], option, conftest=SHOWS_THE_PORT)
+    assert done.returncode == 0 and f"up at the import: {is_up}" in done.stdout
+    assert left(project) == []
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize("is_taken", [False, True])
+def test_a_project_keeps_its_own_kafka_port(project, is_taken):
+    (port,) = free_ports.pick(1)
+    with socket.create_server(("127.0.0.1", port if is_taken else 0)):
+        done = run_at_port(project, port, "--setup-plan", conftest=SHOWS_THE_PORT + OWN_SETTING)
+    assert done.returncode == 0 and f"up later: {is_taken}" in done.stdout, done.stderr
+    assert left(project) == []
 
 
 def test_a_fixed_port_that_is_no_number_is_refused_by_name(project):
