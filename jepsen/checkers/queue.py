@@ -30,7 +30,7 @@ from itertools import chain
 from operator import itemgetter
 from typing import Any, Final
 
-from jepsen.checkers.logs import ASSIGN, SEND, ObservedLog, VersionOrders, polled
+from jepsen.checkers.logs import ASSIGN, SEND, ObservedLog, Record, VersionOrders, polled
 from jepsen.checkers.verdict import Found, Loss, Verdict, collected
 from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import OK, POLL, HistoryCall, Op, mentioned
@@ -169,6 +169,8 @@ class _Judged:
         """Yield acknowledged records that were never polled, or are missing in the final read."""
         log, reached = self._log, self._final.reached(self._log.key)
         gone = {value for _, value in log.order[bisect(log.order, reached, key=itemgetter(0)) :]}
+        if self._final.complete and log.jumps:  # Records may also be gone from the middle.
+            gone |= log.read - self._final.values(log.key)
         for value in self._by_offset(gone | (log.writer.keys() - log.read)):
             trimmed = log.offset_of.get(value, log.start) < log.start
             if log.writer.get(value) in self._orders.acknowledged and not trimmed:
@@ -251,6 +253,7 @@ class _FinalReader:
         """Its empty polls in a row."""
         self.polls: defaultdict[str, list[tuple[int, int]]] = defaultdict(list)
         """By partition, its polls that returned records, as (last offset, invocation number)."""
+        self.records: defaultdict[str, list[Record]] = defaultdict(list)
         self.last_poll: int | None = None
 
     def poll(self, number: int, value: Any) -> None:
@@ -262,6 +265,7 @@ class _FinalReader:
             self.began.setdefault(str(key), records[0][0])
             self.reached[str(key)] = records[-1][0]
             self.polls[str(key)].append((records[-1][0], number))
+            self.records[str(key)] += records
             self.idle_polls = 0
 
 
@@ -305,6 +309,10 @@ class _FinalRead:
             reader.reached.get(key, -1) for reader in readers if reader.idle_polls >= IDLE_POLLS_MAX
         ]
         return min(gave_up or [max(reader.reached.get(key, -1) for reader in readers)])
+
+    def values(self, key: str) -> set[Any]:
+        """Return the values that any final reader has polled from this partition."""
+        return {value for each in self._readers.values() for _, value in each.records[key]}
 
     def passing(self, key: str, offset: int) -> int | None:
         """Return the invocation number of the poll that should have returned this offset in the

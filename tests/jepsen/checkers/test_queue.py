@@ -160,6 +160,12 @@ def test_an_anomaly_is_told_from_what_looks_like_it(case: Case) -> None:
     assert (good.valid, good.anomalies) == (True, {})
 
 
+def test_a_record_that_was_read_and_is_gone_from_the_middle_is_reported_as_missing():
+    anomalies = judge(history(ABC, poll("0a 1b 2c"), *final("0a 2c"))).anomalies
+    (said,) = anomalies["unseen"]
+    assert said.startswith("'b'") and said.endswith("was read, and is missing now")
+
+
 def test_others_may_send_between_the_sends_of_a_transaction() -> None:
     steps = [(1, "txn", OK, sends("0a 2c")), send("1b", 3), *ALL]
     verdict = judge(history(*steps))
