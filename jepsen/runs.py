@@ -22,13 +22,13 @@ from jepsen.checkers.coverage import CUT, READ_BACK, TIERING, UPLOADED, doubt_ti
 from jepsen.checkers.transactions.isolation import MODELS
 from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Unsuitable
-from jepsen.faults import evidence, inconclusive, kind_of, prepare
+from jepsen.faults import FAULTS, evidence, inconclusive, kind_of, prepare
 from jepsen.faults.clients import CLIENT_FAULTS, NOT_SEPARATE
 from jepsen.histories import files
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
 from jepsen.links.kinds import open_links
 from jepsen.links.links import Links
-from jepsen.live.runner import LivePlan, LiveRun, Watch
+from jepsen.live.runner import LivePlan, LiveRun, Watch, has_network
 from jepsen.options import configured, recorded
 from jepsen.remote.logins import Ssh
 from jepsen.reports.report import report
@@ -236,6 +236,15 @@ def _refusal(adapter: type[System], fault: str) -> str:
     return adapter.refuses(fault.partition(":")[0]) if hasattr(adapter, "refuses") else ""
 
 
+def _needs_partition(plan: LivePlan, system: System) -> bool:
+    """Return whether a run that asks for partitions cannot be valid without one.
+
+    `test-all` has no way to select faults, so it does without one that the adapter forbids.
+    """
+    is_excused = FAULTS.keys() <= set(plan.faults) and _refusal(type(system), "partition")
+    return has_network(plan, system) and not is_excused
+
+
 def _doubt_faults(verdict: Verdict, faults: Sequence[str]) -> None:
     """Mark the verdict as unknown if the faults have tested too little, for example because none
     was injected or none had an effect."""
@@ -320,6 +329,8 @@ def _run(
             run.go(watch)
             run.record(INFO, NEMESIS, (RUN, "done"))
             seen = run.figures()
+            if "partition" in left_out and _needs_partition(options.plan, system):
+                seen.setdefault(inconclusive.UNTESTED, []).append(inconclusive.CANNOT_PARTITION)
             if isinstance(system, Quorate) and system.tiered:
                 seen[TIERING] = dict(zip((UPLOADED, READ_BACK), system.tiering(), strict=True))
             if run.stuck:

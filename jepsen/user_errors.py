@@ -39,6 +39,11 @@ def check_system(name: str, system: type) -> None:
         )
 
 
+def is_built_in(system: object) -> bool:
+    """Return whether the system's adapter comes with the suite, and has no class of a user's."""
+    return all(each.__module__.startswith(f"{__package__}.") for each in type(system).__mro__[:-1])
+
+
 def failover_of(system: object) -> float | None:
     """Return how many seconds the system under test needs to replace its leader, as its adapter
     declares in `failover_s`. Return None if it declares nothing, and raise Unsuitable if the value

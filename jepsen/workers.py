@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Hashable
+from math import inf
 from random import Random
 from typing import Any, Final
 
@@ -82,6 +83,11 @@ class RunContext(ABC):
         self.healed = False
         """True once all nodes are up and no more faults will come."""
         self.recovery_s = RECOVERY_S
+        self.client_grace_s = inf
+        """After the last heal, a client is replaced if it fails again this many seconds after its
+        first failure: its connection may be dead although the system is back. Single failures are
+        normal, and replacing a client for each would keep a group rebalancing. Simulations keep
+        their clients, which are under test themselves."""
         self.expects = expects_of(workload)
         self.awaited = Awaited(self.expects)
         self._invoked: dict[int | str, Invocation] = {}
@@ -105,10 +111,6 @@ class RunContext(ABC):
         """Create the client for the worker (one of the test's concurrent loops) with this number.
         It is called again whenever that worker's client has to be replaced."""
 
-    def is_stranded(self, number: int) -> bool:
-        """Return whether the node that this client uses will never answer again."""
-        return False
-
     def new_process(self) -> int:
         """Allocate the next process number. In a history, a process is one client until it is
         replaced."""
@@ -127,7 +129,8 @@ class RunContext(ABC):
 
 
 class ClientWorker:
-    """Runs the operations of one client, and replaces the client when an outcome is unknown."""
+    """Runs the operations of one client, and replaces the client when an outcome is unknown, or
+    when it keeps failing after the last heal."""
 
     def __init__(self, context: RunContext, number: int, random: Random) -> None:
         self._context = context
@@ -138,6 +141,7 @@ class ClientWorker:
     def _begin(self) -> None:
         self._process = self._context.new_process()
         self._client = self._context.new_client(self._number)
+        self._keep_until_ns = inf
 
     async def work(self) -> bool:
         """Run the workload's operations until all faults have ended and the system serves again.
@@ -170,7 +174,9 @@ class ClientWorker:
             if context.now_ns() >= give_up_ns:
                 context.record(INVOKE, self._process, wanted)
                 return
-            if not await self._do(wanted):
+            if await self._do(wanted):
+                self._keep_until_ns = inf  # A new client would have to read everything again.
+            else:
                 await context.pause(RETRY_S)
 
     def _next(self) -> Invocation:
@@ -185,7 +191,10 @@ class ClientWorker:
             result = await self._client.invoke(f, value)
         except Failed as error:
             context.record(FAIL, process, wanted, str(error))
-            if context.is_stranded(self._number):
+            if context.healed:
+                until_ns = context.now_ns() + context.client_grace_s * 1e9
+                self._keep_until_ns = min(self._keep_until_ns, until_ns)
+            if context.now_ns() >= self._keep_until_ns:
                 await self._client.close()
                 self._begin()
         except Unknown as error:

@@ -27,6 +27,7 @@ the last write began. That is longer than it takes to read all that a test wrote
 that polls `queue.IDLE_POLLS_MAX` times for lost records."""
 PENDING_S: Final = 1
 """A write that has not completed counts as failed after this many seconds."""
+ERROR_MAX: Final = 300
 IDLE_S: Final = 1
 """Clients count as having given up on a key once they have written only other keys for this many
 seconds. The time in which nobody tries that key does not count as an outage."""
@@ -53,6 +54,11 @@ def judge(history: Iterable[Op]) -> Verdict:
     recovery = Recovery()
     recovery.read(history)
     return recovery.verdict()
+
+
+def last_error(error: Any) -> str:
+    """Return the end of a description of `stuck`: the client's error, if it has reported one."""
+    return f"; the last error: {str(error)[:ERROR_MAX]}" if error else ""
 
 
 class _Failures(NamedTuple):
@@ -234,13 +240,17 @@ class Recovery:
         end with `WHOLE`, the pseudo-key for the system as a whole."""
         self._written = 0
         """When the last write was invoked."""
+        self._errors: dict[Hashable, Any] = {}
+        """The error of each key's last failed write."""
+        self._read_error: Any = None
+        """The last error of a read since the last write was invoked."""
         self._now = 0
 
     def read(self, history: Iterable[Op]) -> None:
         """Update the measured write outages with the next operations and faults of a history."""
         open_, current = self._open, self._current()
         for op in history:
-            type_, process, f, value, time, _ = op
+            type_, process, f, value, time, error = op
             if process == NEMESIS:
                 if f != RUN:
                     self._now = time
@@ -253,16 +263,20 @@ class Recovery:
                 open_[process] = op, keys
                 if keys:
                     keys.append(WHOLE)
-                    self._written = time
+                    self._written, self._read_error = time, None
                 continue
             if process not in open_:
                 raise unpaired(op)
             invoke, keys = open_.pop(process)
-            for since in current if keys else ():
+            if not keys:
+                self._read_error = error or self._read_error
+                continue
+            for since in current:
                 if type_ == OK:
                     since.succeed(invoke, keys, time)
                 elif type_ != FAIL or f not in self._expects.conditional:
                     since.fail(invoke, keys, time)
+                    self._errors.update(dict.fromkeys(keys, error))
 
     def _current(self) -> list[_WritesSince]:
         last = self.fault_sets[-1]
@@ -309,9 +323,9 @@ class Recovery:
         stuck = {key: each for key, each in healed.failing().items() if each >= STUCK_S}
         for key in {WHOLE} & stuck.keys() or stuck:
             name = key if key == WHOLE else f"key {key}"
-            last = f"the last was {named(healed.attempts[key])}"
+            last = f"the last was {named(healed.attempts[key])}{last_error(self._errors.get(key))}"
             yield f"{name} accepted no writes in {stuck[key]:.0f} s of attempts; {last}"
         reading = (self._now - self._written) / SECOND
         if self._open and reading >= LAST_READS_S:
-            one = named(next(iter(self._open.values()))[0])
+            one = named(next(iter(self._open.values()))[0]) + last_error(self._read_error)
             yield f"the last reads did not complete within {reading:.0f} s, such as {one}"

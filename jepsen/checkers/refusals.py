@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from jepsen.checkers.availability import SECOND, STUCK_S
+from jepsen.checkers.availability import SECOND, STUCK_S, last_error
 from jepsen.checkers.expectations import UNDECLARED, Expects
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import HEAL, INVOKE, NEMESIS, OK, RUN, Op, named
@@ -75,7 +75,7 @@ class Refusals:
             if is_promised or last.time - served >= STUCK_S * SECOND:
                 verdict.valid = False
                 verdict.anomalies.setdefault("stuck", []).append(
-                    f"{said}; the last was {named(last)}"
+                    f"{said}; the last was {named(last)}{last_error(last.error)}"
                 )
             elif expects is UNDECLARED and f in self._succeeded:
                 verdict.doubt(said)

@@ -15,7 +15,7 @@ class Command(NodeFault):
 
     @classmethod
     def prepare(cls, system: System) -> str:
-        return "" if hasattr(system, "own_fault") else "its adapter does not define own_fault()"
+        return "" if hasattr(system, "own_fault") else "it has no fault of its own (own_fault)"
 
     def __init__(self, random: Random, variant: str = "") -> None:
         super().__init__(random, variant)

@@ -4,7 +4,20 @@ no effect. Each one advises the user what to change."""
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
+
+
+class Advice(NamedTuple):
+    """A message for every user, and an addition for those who have written the adapter."""
+
+    message: str
+    in_adapter: str = ""
+
+    def text(self, *, is_built_in: bool) -> str:
+        if is_built_in or not self.in_adapter:
+            return self.message
+        return f"{self.message}. In your adapter, {self.in_adapter}"
+
 
 NOT_INJECTABLE: Final = "not injectable"
 UNTESTED: Final = "untested"
@@ -22,32 +35,42 @@ NO_EFFECT: Final = f"no fault had an effect: {_LONGER}"
 NO_EFFECT_SEEN: Final = (
     f"neither the system nor its clients showed an effect of any fault: {_LONGER}"
 )
-BYPASSED: Final = (
-    "no node reached another one through the links, so faults between nodes did nothing: give "
-    "nodes the addresses of for_peers() or for_clients(), or select --nemesis partition:clients"
+BYPASSED: Final = Advice(
+    "no node reached another one through the links, so faults between nodes did nothing: check "
+    "the addresses that the nodes use, or select --nemesis partition:clients",
+    "give nodes the addresses of for_peers() or for_clients()",
 )
-NO_LEADER: Final = (
-    "the adapter has a failover_s, but its leader() named no node to isolate: let it return one"
+NO_PARTITION: Final = Advice(
+    "no partition between the nodes had an effect by itself: if they rarely talk to each other, "
+    "try --nemesis partition:one --each 60"
+)
+CANNOT_PARTITION: Final = (
+    f"the network could not be partitioned: remove the cause (see `{NOT_INJECTABLE}`), or "
+    "select other faults, as with `run --nemesis kill,pause`"
+)
+NO_LEADER: Final = Advice(
+    "no leader was found to isolate: see the logs of the nodes",
+    "let leader() return a node, or remove failover_s",
 )
 _EACH: Final = "try --nemesis partition:one --each SECONDS, with three times the failover time"
-SAME_LEADERS: Final = (
-    f"no leader changed, so no failover was tested: give the adapter a failover_s, or {_EACH}"
+SAME_LEADERS: Final = Advice(
+    f"no leader changed, so no failover was tested: {_EACH}", "you can set or raise failover_s"
 )
-UNKNOWN_LEADERS: Final = (
-    f"no failover was seen, because the adapter has no leader() that names one: add it, or {_EACH}"
+UNKNOWN_LEADERS: Final = Advice(
+    f"no failover was seen, because no leader was known: {_EACH}", "let leader() return a node"
 )
 
 
-def never_ran(faults: Sequence[str]) -> str:
+def never_ran(faults: Sequence[str]) -> Advice:
     """Return the message for a run that is inconclusive because these requested faults were never
     injected. Only `--fail-fast` can cause that."""
-    return f"{', '.join(faults)} never ran: run again without --fail-fast"
+    return Advice(f"{', '.join(faults)} never ran: run again without --fail-fast")
 
 
-def stopped_nothing(fault: str) -> str:
+def stopped_nothing(fault: str) -> Advice:
     """Return the message for a run that is inconclusive because its `kill` or `pause` fault never
     stopped a node. The adapter then probably signals the wrong processes."""
-    return (
-        f"{fault} never stopped a node: let command() stay in the foreground, or override the "
-        f"adapter's {fault}() and process_state()"
+    return Advice(
+        f"{fault} never stopped a node: check that it reaches the processes that serve clients",
+        f"let command() stay in the foreground, or override {fault}() and process_state()",
     )

@@ -23,7 +23,10 @@ has selected."""
 RECOVERY_S: Final = 6.0
 ALONE_S: Final = 4.0
 """A requested fault that the random schedule has left out runs alone for this many seconds."""
+DEFAULT_FAULTS: Final = ("kill", "pause", "partition", "slow", "loss")
+"""The default of `--nemesis`."""
 LEADER_CUT_OFF: Final = "partition:one"
+ALL_CUT_OFF: Final = "partition:all"
 FAILOVERS: Final = 3
 """The failover test cuts the leader off for this multiple of the time that the system needs to
 replace a leader. The other nodes must have time to elect a new one, and then to accept writes that
@@ -103,11 +106,14 @@ def at_pace(drawn: Iterable[FaultSet], pace: float) -> Iterator[FaultSet]:
         yield fault_set._replace(after_s=fault_set.after_s / pace, lasts_s=fault_set.lasts_s / pace)
 
 
-def failover(failover_s: float) -> FaultSet:
+def first_partition(failover_s: float | None, pace: float) -> FaultSet:
     """Schedule a partition that cuts the leader off from its peers for long enough to replace it.
 
-    Clients still reach the old leader.
+    Clients still reach the old leader. If the failover time is unknown, the partition lasts as long
+    as the longest random fault.
     """
+    if failover_s is None:
+        return FaultSet(CALM_S[0] / pace, [LEADER_CUT_OFF], LASTS_S[1] / pace)
     return FaultSet(CALM_S[0], [LEADER_CUT_OFF], FAILOVERS * failover_s)
 
 

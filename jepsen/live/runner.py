@@ -5,11 +5,10 @@ from __future__ import annotations
 import logging
 import time
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from functools import partial
-from math import inf
 from pathlib import Path
 from random import Random
 from threading import Lock, Thread
@@ -19,14 +18,18 @@ import trio
 
 from jepsen.clients.client import AsyncClient, Client, Unknown, Unsuitable
 from jepsen.faults import evidence, inconclusive, is_between_nodes
+from jepsen.faults.network import OF_CLIENTS
 from jepsen.faults.schedule import (
+    ALL_CUT_OFF,
+    DEFAULT_FAULTS,
     LEADER_CUT_OFF,
     at_pace,
     each_alone,
-    failover,
     fault_sets,
+    first_partition,
     in_turn,
 )
+from jepsen.faults.targets import leaders
 from jepsen.histories.operation import FAIL, HEAL, INFO, INVOKE, NEMESIS, OK, Op
 from jepsen.live.leaders import LeaderChangeWatch
 from jepsen.live.nemesis import LiveNemesis
@@ -34,7 +37,7 @@ from jepsen.live.periodic_check import check_periodically
 from jepsen.systems.kafka_compatible import KafkaCompatible
 from jepsen.systems.processes import Processes
 from jepsen.systems.system import System
-from jepsen.user_errors import check_client, check_result, failover_of, leader_of
+from jepsen.user_errors import check_client, check_result, failover_of, is_built_in, leader_of
 from jepsen.workers import ClientWorker, RunContext
 from jepsen.workloads.results import ResultShape, results_of
 from jepsen.workloads.workload import Invocation, Workload
@@ -48,6 +51,8 @@ BACK_S: Final = 8.0
 NOTICED_NS: Final = 250_000_000
 """A write that takes this many nanoseconds counts as disturbed. For a fault whose effect cannot be
 checked directly, such a write is taken as proof that it had one."""
+CLIENT_GRACE_S: Final = 2.0
+"""See `RunContext.client_grace_s`."""
 WATCH_S: Final = 2.0
 POLL_S: Final = 0.2
 BEFORE_HEAL: Final = "no fault now"
@@ -77,8 +82,8 @@ class LivePlan:
     start_timeout_s: float | None = None
     """How many seconds a node may take to serve after a start. With None, the adapter decides."""
     are_named: bool = True
-    """Whether the user chose the faults by name. If so, each one has to be injected at least
-    once."""
+    """Whether the user chose the faults by name. If so, each one is injected at least once, and
+    `kill` and `pause` must stop a node. Otherwise only the `DEFAULT_FAULTS` are sure to run."""
 
 
 @dataclass(slots=True)
@@ -98,6 +103,14 @@ Watch = Callable[[RunProgress], None]
 """A callback that the run calls regularly with its progress."""
 
 
+def has_network(plan: LivePlan, system: System) -> bool:
+    """Return whether the system has several nodes that are expected to talk over a network.
+
+    A system that starts no processes may have no network, unless the user has named its faults.
+    """
+    return len(system.nodes) > 1 and (plan.are_named or isinstance(system, Processes))
+
+
 class LiveRun(RunContext):
     """A run of one workload on one system, which must be running."""
 
@@ -115,6 +128,7 @@ class LiveRun(RunContext):
         """
         super().__init__(workload, plan.rate / plan.clients, note)
         self.recovery_s = max(self.recovery_s, plan.start_timeout_s or 0)
+        self.client_grace_s = CLIENT_GRACE_S
         self.progress = RunProgress()
         self.stuck = False
         """Whether a client was still unable to write long after the heal."""
@@ -123,12 +137,15 @@ class LiveRun(RunContext):
         effect."""
         self.client_nodes: list[int] = []
         """The node that each client process used, indexed by the process number."""
-        self._missing = dict.fromkeys(plan.faults if plan.are_named else ())
-        """The faults that the user requested by name, and that still have to be injected. A fault
-        stays here if it had no effect because the time limit or another fault got in its way."""
-        self._random_until_ns = inf
-        """The time, in nanoseconds since the test began, at which the random schedule of faults
-        ends. It is infinite while that schedule is not running."""
+        self._missing = dict.fromkeys(
+            name for name in plan.faults if plan.are_named or name in DEFAULT_FAULTS
+        )
+        """The faults that still have to be injected."""
+        self._lacks_partition = "partition" in plan.faults and has_network(plan, system)
+        """Whether a partition between nodes still has to show an effect, with no other fault in
+        force. Beside a kill or a pause, it may only cut off a node that does nothing anyway."""
+        self._is_random = False
+        """Whether the random schedule is running. Outside it, faults come one at a time."""
         self._leaders = LeaderChangeWatch(system)
         self._has_failed_over = True
         """False if the run was to begin by isolating the leader, to force a failover, but found
@@ -146,8 +163,6 @@ class LiveRun(RunContext):
         self._plan = plan
         self._system = system
         self._random = Random(plan.seed)
-        self._nodes: dict[int, int] = {}
-        """Maps each client's number to the node that it currently uses."""
         self._began_ns = time.monotonic_ns()
         self._directory = directory
         self._enough = trio.CancelScope()
@@ -235,13 +250,10 @@ class LiveRun(RunContext):
         the nodes; once all faults have ended, only over the nodes that are still up."""
         nodes, ended = self._system.nodes, self._ended()
         nodes = [node for node in nodes if node not in ended] or nodes
-        node = self._nodes[number] = nodes[number % len(nodes)]
+        node = nodes[number % len(nodes)]
         self.client_nodes.append(node)
         open_ = partial(self._system.client, self.workload.client, node)
         return _InThreads(open_, results_of(self.workload))
-
-    def is_stranded(self, number: int) -> bool:
-        return self._nodes[number] in self._ended()
 
     def _ended(self) -> set[int]:
         """Return the nodes that have exited by themselves after the final heal, which nothing will
@@ -269,68 +281,85 @@ class LiveRun(RunContext):
     async def _disturb(self) -> None:
         random = Random(self._random.random())
         plan = self._plan
-        leaders = self._leaders if plan.faults and len(self._system.nodes) > 1 else None
-        names = [*plan.faults, LEADER_CUT_OFF] if "partition" in plan.faults else plan.faults
+        watch = self._leaders if plan.faults and len(self._system.nodes) > 1 else None
+        names = list(plan.faults)
+        if "partition" in names:
+            names += [LEADER_CUT_OFF, ALL_CUT_OFF]
         nemesis = LiveNemesis(
-            self._system, names, random, self._done_to_nodes, self._takes_writes, self, leaders
+            self._system, names, random, self._done_to_nodes, self._takes_writes, self, watch
         )
         self.progress.faults = nemesis.in_force
+        # Each phase starts from the same random state, so that what it draws does not depend on
+        # how far the previous one got.
+        state = random.getstate()
         if plan.each_s is not None:
             await nemesis.run(at_pace(in_turn(plan.faults, plan.each_s), plan.pace))
-            return
-        # The time limit only covers the random faults. The failover comes before it and missing
-        # faults after it, so that neither changes what the seed has drawn.
-        if LEADER_CUT_OFF in names and (failover_s := failover_of(self._system)):
-            self._has_failed_over = await self._has_leader(failover_s)
-            state = random.getstate()
-            await nemesis.run([failover(failover_s)])
+        else:
+            if LEADER_CUT_OFF in names:
+                await self._isolate_leader(nemesis)
             random.setstate(state)
-            self._missing.pop("partition", None)
-        self._random_until_ns = self.now_ns() + plan.time_limit_s * 1e9
-        with trio.move_on_after(plan.time_limit_s):
-            await nemesis.run(at_pace(fault_sets(plan.faults, random), plan.pace))
-        self._random_until_ns = inf
+            self._is_random = True
+            with trio.move_on_after(plan.time_limit_s):
+                await nemesis.run(at_pace(fault_sets(plan.faults, random), plan.pace))
+            self._is_random = False
+        if self._lacks_partition:
+            self._missing[ALL_CUT_OFF] = None  # It meets any traffic between nodes.
         if self._missing:
+            random.setstate(state)
             await self._takes_writes()
             await nemesis.run(at_pace(each_alone(list(self._missing)), plan.pace))
 
-    async def _has_leader(self, failover_s: float) -> bool:
-        """Wait up to `failover_s` for a leader, since nodes that serve may still be in their first
-        election."""
-        with trio.move_on_after(failover_s):
-            while await trio.to_thread.run_sync(leader_of, self._system) is None:  # noqa: ASYNC110
+    async def _isolate_leader(self, nemesis: LiveNemesis) -> None:
+        if failover_s := failover_of(self._system):
+            self._has_failed_over = await self._wait_for_leader(max(failover_s, BACK_S))
+        await nemesis.run([first_partition(failover_s, self._plan.pace)])
+        self._missing.pop("partition", None)
+
+    async def _wait_for_leader(self, seconds: float) -> bool:
+        """Return whether a leader shows up in time. Nodes that serve may still be electing one."""
+        with trio.move_on_after(seconds):
+            while not await trio.to_thread.run_sync(self._has_leader):  # noqa: ASYNC110
                 await trio.sleep(POLL_S)
             return True
         return False
 
+    def _has_leader(self) -> bool:
+        """Return whether the system has a leader, or else one of its partitions does."""
+        if leader_of(self._system) is not None:
+            return True
+        return any(node is not None for node in leaders(self._system).values())
+
     def figures(self) -> dict[str, Any]:
         """Return statistics and warnings on whether the injected faults had an effect, for
         `Verdict.figures`. They cannot be derived from the recorded operations."""
-        figures, untested = evidence.figures(self.effects), []
+        figures, is_ours = evidence.figures(self.effects), is_built_in(self._system)
         ran = {row["fault"] for row in self.effects}
         idle = [each for each in self._plan.faults if each.partition(":")[0] not in ran]
         figures |= {evidence.NOT_RUN: ", ".join(idle)} if idle else {}
-        has_peers = len(self._system.nodes) > 1
-        if self._missing:
-            untested.append(inconclusive.never_ran(list(self._missing)))
-        for fault in ALWAYS_EFFECTIVE if self._plan.are_named else ():
-            if {row["had_effect"] for row in self.effects if row["fault"] == fault} == {False}:
-                untested.append(inconclusive.stopped_nothing(fault))
-        if not self._has_failed_over:
-            untested.append(inconclusive.NO_LEADER)
-        needs_links = has_peers and any(map(is_between_nodes, self._plan.faults))
-        # A system that starts no processes may have no network, and the user has not named one.
-        needs_links &= self._plan.are_named or isinstance(self._system, Processes)
-        if needs_links and self._system.links.is_bypassed():
-            untested.append(inconclusive.BYPASSED)
-        if untested:
+        if untested := [each.text(is_built_in=is_ours) for each in self._untested()]:
             figures[inconclusive.UNTESTED] = untested
-        if self.effects and has_peers and not self._leaders.has_changed:
+        if self.effects and len(self._system.nodes) > 1 and not self._leaders.has_changed:
             is_known = self._leaders.knows_any
-            figures[inconclusive.LEADERS] = (
-                inconclusive.SAME_LEADERS if is_known else inconclusive.UNKNOWN_LEADERS
-            )
+            remark = inconclusive.SAME_LEADERS if is_known else inconclusive.UNKNOWN_LEADERS
+            figures[inconclusive.LEADERS] = remark.text(is_built_in=is_ours)
         return figures
+
+    def _untested(self) -> Iterator[inconclusive.Advice]:
+        """Yield the reasons why the faults have tested too little for the verdict `valid`."""
+        plan, system = self._plan, self._system
+        if self._missing:
+            yield inconclusive.never_ran(list(self._missing))
+        for fault in ALWAYS_EFFECTIVE:
+            effects = {row["had_effect"] for row in self.effects if row["fault"] == fault}
+            if plan.are_named and effects == {False}:
+                yield inconclusive.stopped_nothing(fault)
+        if not self._has_failed_over:
+            yield inconclusive.NO_LEADER
+        needs_links = has_network(plan, system) and any(map(is_between_nodes, plan.faults))
+        if needs_links and system.links.is_bypassed():
+            yield inconclusive.BYPASSED
+        elif self._lacks_partition and not self._missing:
+            yield inconclusive.NO_PARTITION
 
     def count_writes(self) -> Callable[[], int]:
         """Return a function that counts the writes which begin after this call, and succeed."""
@@ -348,13 +377,14 @@ class LiveRun(RunContext):
             found = evidence.Evidence(True, "operations of clients failed or waited")
         kind = fault.partition(":")[0]
         self.effects.append(evidence.row(kind, whom, began_ns, found))
-        # A fault without an effect stays missing, and runs again alone, if it had no fair chance:
-        # the time limit cut it short, or another fault may have taken its nodes down first.
-        is_cut_short = self.now_ns() >= self._random_until_ns
-        are_mixed = len(self._plan.faults) > 1 and self._random_until_ns < inf
-        may_have_met_another = are_mixed and kind in ALWAYS_EFFECTIVE
-        if found.had_effect is not False or not (is_cut_short or may_have_met_another):
+        # A random fault without an effect stays missing, and runs again alone: the time limit may
+        # have cut it short, or another fault may have taken its nodes down first.
+        if found.had_effect is not False or not self._is_random:
             self._missing.pop(fault, None)
+        if kind == "partition" and found.had_effect and not self._is_random:
+            shape = whom[0]
+            if shape not in OF_CLIENTS:
+                self._lacks_partition = False
 
     async def _takes_writes(self) -> None:
         self._wrote = trio.Event()

@@ -77,9 +77,9 @@ def command(results: Mapping[str, Any]) -> str:
 
 def _length(results: Mapping[str, Any]) -> dict[str, str]:
     each_s, pace = results["each_s"], results.get("pace", 1)
-    if each_s is not None:
-        return {"each": f"{each_s:g}"}
     length = {"time-limit": f"{results['time_limit_s']:g}"}
+    if each_s is not None:
+        length = {"each": f"{each_s:g}"}
     return length if pace == 1 else length | {"pace": f"{pace:g}"}
 
 

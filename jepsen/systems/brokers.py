@@ -42,6 +42,8 @@ class BrokerSystem(Processes):
     """Creates the filter through which a proxy passes each client connection's data, for example to
     inject errors. The default forwards everything unchanged."""
     no_reassignments = ""
+    failover_s = 12
+    """Kafka fences a silent broker after 9 s, and may have to elect a controller first."""
     client_security = ClientSecurity()
     left_behind: Sequence[str] = ()
     """After `stop`: whatever the run could not remove from the cluster."""

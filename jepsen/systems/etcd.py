@@ -27,6 +27,7 @@ def program() -> Path:
 class Etcd(Processes):
     kinds: ClassVar[frozenset[str]] = frozenset([*CLIENTS, "lock", "watch"])
     no_transfers = no_replacements = ""
+    failover_s = 2
     no_clock_faults = "programs in Go get the time from the kernel, not from libc"
 
     def __init__(

@@ -53,9 +53,8 @@ class Processes:
     start_timeout_s = READY_S
     """How long nodes may take to serve after their start; `--start-timeout` sets it."""
     failover_s: float | None = None
-    """The number of seconds that the system needs to replace a leader that is cut off. If this is
-    set, a run with network partitions begins by isolating the leader for three times as long, to
-    force a failover."""
+    """The number of seconds that the system needs to replace a leader that is cut off. A run with
+    network partitions begins by isolating the leader for three times as long."""
 
     @classmethod
     def node_count(cls, asked: int | None) -> int:

@@ -46,6 +46,7 @@ class Quorate(QuorateNodes, BrokerSystem):
 
     kinds = BrokerSystem.kinds | {"table", "delay"}
     no_transfers = no_replacements = ""
+    failover_s = 2
     tiered = Option(False, "use tiered storage in a local folder, with 2 s of local retention")
 
     def __init__(

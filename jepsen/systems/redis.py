@@ -23,6 +23,9 @@ class Redis(Processes):
 
     kinds: ClassVar[frozenset[str]] = frozenset(["queue"])
     no_transfers = ""
+    failover_s = 6
+    """If the Sentinels split their votes, they only try again after twice FAILOVER_MS. Three times
+    this value leaves time for that."""
 
     def command(self, node: int) -> list[str]:
         server, sentinel = f"{SERVER} {node}.conf", f"{SERVER} {node}-sentinel.conf --sentinel"

@@ -23,6 +23,7 @@ CHANGE_S: Final = 5.0
 class StoreSystem(QuorateNodes):
     kinds: ClassVar[frozenset[str]] = frozenset([*CLIENTS, "lock", "watch"])
     no_replacements = ""
+    failover_s = 2
 
     def command(self, node: int) -> list[str]:
         peers = [f"--peer={self.for_clients(each)}" for each in self.nodes if each != node]

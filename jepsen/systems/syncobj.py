@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import json
 import socket
+from contextlib import suppress
 from typing import Any, ClassVar, Final
 
 from jepsen.clients.client import Client, Failed, Unknown
@@ -12,6 +13,7 @@ from jepsen.systems.processes import Processes
 from raftlog import launcher
 
 TIMEOUT_S: Final = 5.0
+LOOK_S: Final = 1.0
 
 
 class SyncObjSystem(Processes):
@@ -20,6 +22,7 @@ class SyncObjSystem(Processes):
 
     kinds: ClassVar[frozenset[str]] = frozenset(["register"])
     engine = "metadata.syncobj"
+    failover_s = 2
 
     def command(self, node: int) -> list[str]:
         listens = [self.links.listens_at(node, ports[node]) for ports in (self.clients, self.peers)]
@@ -39,6 +42,13 @@ class SyncObjSystem(Processes):
         finally:
             client.close()
         return True
+
+    def leader(self) -> int | None:
+        for node in self.nodes:
+            with suppress(Failed, Unknown):
+                if Registers(self.links.address(node), self.clients[node]).ask(["leads"], LOOK_S):
+                    return node
+        return None
 
     def client(self, kind: str, node: int) -> Client:
         return Registers(self.links.address(node), self.clients[node])
@@ -61,7 +71,7 @@ class Registers:
         key, argument = value
         wanted = {"read": [], "write": [argument], "cas": argument}[f]
         try:
-            result = self._ask([f, str(key), *wanted])
+            result = self.ask([f, str(key), *wanted])
         except Unknown as error:
             if f == "read":
                 raise Failed(str(error)) from error
@@ -70,9 +80,9 @@ class Registers:
             raise Failed("another value")
         return [key, result] if f == "read" else value
 
-    def _ask(self, request: list[Any]) -> Any:
+    def ask(self, request: list[Any], timeout_s: float = TIMEOUT_S) -> Any:
         try:
-            connection = socket.create_connection(self._address, TIMEOUT_S)
+            connection = socket.create_connection(self._address, timeout_s)
         except OSError as error:
             raise Failed(str(error)) from error
         try:

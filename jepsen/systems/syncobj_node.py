@@ -6,7 +6,8 @@ CLIENTS and MEMBERS are the addresses to listen on, for clients and for the othe
 is the one by which the other members know the node.
 
 A request is a line of JSON, `["read", key]`, `["write", key, value]` or `["cas", key, old, new]`,
-and so is the response, `["ok", result]` or `["unknown", reason]`.
+and so is the response, `["ok", result]` or `["unknown", reason]`. `["leads"]` asks whether this
+node is the leader.
 """
 
 from __future__ import annotations
@@ -46,6 +47,9 @@ def registers(engine: str, bind: str, address: str, peers: list[str]) -> Any:
                 return False
             self.values[key] = new
             return True
+
+        def leads(self, **_: Any) -> bool:
+            return bool(self._isLeader())
 
     return Registers()
 

@@ -75,6 +75,8 @@ def run(quorate: Runner, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Run
     monkeypatch.setattr(workers, "RECOVERY_S", 0.1)
     monkeypatch.setattr(runner, "BACK_S", 0.1)
     monkeypatch.setattr(runner, "fault_sets", lambda names, _: iter([FaultSet(0.1, names, 0.1)]))
+    monkeypatch.setattr(runner, "first_partition", lambda *_: FaultSet(0, ["partition:one"], 0.1))
+    monkeypatch.setattr(runner, "each_alone", lambda names: [FaultSet(0, [n], 0.1) for n in names])
     monkeypatch.chdir(tmp_path)
 
     def run(system: type[System], *arguments: str) -> Result:
@@ -208,8 +210,8 @@ def test_a_fault_without_an_effect_is_reported_everywhere(
     assert (result.code, "no fault had an effect" in result.out) == (2, True)
     assert "no effect: nodes 1, 2 and 3 paused at " in result.err
     again = quorate("jepsen", "analyze", "store/latest", "-o", "json", "--junit", "ci/again.xml")
-    (row,) = json.loads(again.out)["effects"]
-    assert (again.code, row["had_effect"]) == (2, False)
+    effects = [row["had_effect"] for row in json.loads(again.out)["effects"]]
+    assert (again.code, effects) == (2, [False, False]), "it was tried once more"
     for path in "store/latest/report.html", "ci/run.xml", "ci/again.xml":
         assert "writes while no node should run" in Path(path).read_text(encoding="utf-8")
 

@@ -19,7 +19,9 @@ from jepsen.systems import SYSTEMS
 from jepsen.workloads.register import RegisterWorkload
 from tests.jepsen.memory import MemorySystem, RefusingClient
 
-OPTIONS = runs.RunOptions("memory", "register", LivePlan(["kill"], 0.2, seed=1, are_named=False))
+OPTIONS = runs.RunOptions(
+    "memory", "register", LivePlan(["kill:one"], 0.2, seed=1, are_named=False)
+)
 
 
 @pytest.fixture(autouse=True)
@@ -36,7 +38,7 @@ def test_a_run_leaves_its_results(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     assert verdict.figures.keys() >= {"operations", "availability"}
     assert shown[0].ended[OK]
     results = runs.read_results(directory)
-    assert (results["seed"], results["faults"], results["ended"]) == (1, ["kill"], True)
+    assert (results["seed"], results["faults"], results["ended"]) == (1, ["kill:one"], True)
     assert results["verdict"]["valid"] is None
     assert sorted(results["client_nodes"]) == sorted([1, 2, 3, 1, 2] * 2)
     again = runs.judge(runs.history_of(directory), "register")
@@ -53,6 +55,23 @@ def test_what_cannot_be_done_to_links_is_left_out_and_named() -> None:
         ["kill"],
         {"partition:ring": "nobody is root", "loss": "nobody is root"},
     )
+
+
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_several_nodes_that_cannot_be_partitioned_are_not_valid(tmp_path, monkeypatch, nodes):
+    class Unbreakable(MemorySystem):
+        @classmethod
+        def refuses(cls, fault):
+            return "never" if fault == "partition" else ""
+
+        def start(self):
+            self.nodes = range(1, nodes + 1)
+            super().start()
+
+    monkeypatch.setitem(SYSTEMS, "memory", Unbreakable)
+    options = OPTIONS._replace(plan=LivePlan(["kill", "partition"], 0.1, seed=1, pace=50))
+    verdict = runs.make(options, runs.new_directory(tmp_path, options), lambda _: None)
+    assert (inconclusive.CANNOT_PARTITION in verdict.doubts()) == (nodes > 1)
 
 
 def test_a_single_node_can_be_cut_off_from_its_clients() -> None:

@@ -1,4 +1,4 @@
-"""Last reads after the heal: a client that is refused tries again later, not at once."""
+"""After the last heal, a client that fails tries again later, and is replaced if that lasts."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from jepsen.clients.client import AsyncClient, Failed
 from jepsen.histories.operation import Op
 from jepsen.workers import RETRY_S, ClientWorker, RunContext
 from jepsen.workloads.admin import Admin
+from jepsen.workloads.lock import LockWorkload
 
 
 class Refusing:
@@ -40,3 +41,16 @@ async def test_reads_that_fail_at_once_are_spread_over_time() -> None:
     await ClientWorker(context, 0, Random(1)).read_all()
     assert len(history) > 100
     assert context.slept_s >= RETRY_S * len(history) / 2 - RETRY_S
+
+
+async def test_a_dead_client_is_replaced_but_not_at_every_failure():
+    class Granting(Refusing):
+        async def invoke(self, f, value):
+            return 1
+
+    clients, history = [Refusing(), Refusing(), Granting()], []
+    context = Context(LockWorkload(), 10, history.append)
+    context.new_client = lambda number: clients.pop(0)
+    context.healed, context.client_grace_s = True, 2
+    assert await ClientWorker(context, 0, Random(1)).work()
+    assert history[-1].process == 2 and 4 <= context.slept_s < 5

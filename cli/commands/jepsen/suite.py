@@ -156,6 +156,8 @@ def emit_verdict(output: str, path: Path, verdict: Verdict, report: Path | None 
         figures = {name: it for name, it in figures.items() if name not in shown_elsewhere}
         if len(unread := figures.get("never-read", ())) > LISTED_MAX:
             figures["never-read"] = f"{len(unread):,} elements; --output json lists them"
+        elif unread:
+            figures["never-read"] = ", ".join(f"element {each}" for each in unread)
     record = {
         "verdict": WORDS[verdict.valid],
         **figures,

@@ -151,6 +151,13 @@ def test_what_does_not_come_back_is_stuck(after: str, why: str) -> None:
     assert [each[: len(why)] for each in verdict.anomalies["stuck"]] == [why]
 
 
+def test_stuck_shows_the_last_error():
+    lines = history(";".join([KILL, write(2, 3), HEAL, tries("fail", 30)]))
+    lines = [op._replace(error=f"E{op.time}") if op.type == "fail" else op for op in lines]
+    (said,) = judge(lines).anomalies["stuck"]
+    assert said.endswith(f"; the last error: {lines[-1].error}")
+
+
 @pytest.mark.parametrize(
     "parts",
     [

@@ -204,7 +204,8 @@ async def test_last_reads_are_not_waited_for_for_ever(monkeypatch: pytest.Monkey
 
 
 @pytest.mark.usefixtures("lasting")
-async def test_clients_go_on_until_they_have_written() -> None:
+async def test_clients_go_on_until_they_have_written(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(runner, "CLIENT_GRACE_S", float("inf"))
     history = await run(MemorySystem(), time_limit_s=0.05)
     healed = history.index(next(op for op in history if op.value == "done"))
     wrote = {

@@ -10,16 +10,24 @@ import pytest
 import trio
 import trio.testing
 
+from cli.commands.jepsen.run import run as run_command
 from jepsen import runs
 from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Unsuitable
 from jepsen.faults import inconclusive
+from jepsen.faults.evidence import Evidence
 from jepsen.faults.network import between
+from jepsen.faults.schedule import DEFAULT_FAULTS
 from jepsen.histories.operation import NEMESIS
 from jepsen.links.kinds import KINDS
+from jepsen.links.links import CLIENT as CLIENT_NODE
 from jepsen.links.links import Links
+from jepsen.live import runner
 from jepsen.live.runner import LivePlan, LiveRun
+from jepsen.options import configured
 from jepsen.reports.fault_windows import windows
+from jepsen.systems import SYSTEMS
+from jepsen.systems.processes import Processes
 from jepsen.user_errors import failover_of
 from jepsen.workloads.register import RegisterWorkload
 from raftlog import free_ports
@@ -69,17 +77,71 @@ def ran(faults, limit_s=20, seed=1, system=None, **options):
     return windows(history), run.figures()
 
 
-def test_named_faults_all_run_and_change_nothing_of_what_the_seed_draws():
-    names, extended = ["kill", "pause", "partition"], 0
+def to_author(advice):
+    return advice.text(is_built_in=False)
+
+
+@pytest.fixture
+def on_a_network(monkeypatch):
+    monkeypatch.setattr(runner, "Processes", MemorySystem)
+
+
+@pytest.mark.usefixtures("on_a_network")
+def test_a_default_run_has_each_fault_and_a_partition_alone_as_if_they_were_named():
+    (option,) = (each for each in run_command.params if each.name == "nemeses")
+    names = option.default.split(",")
     for seed in range(40):
-        drawn, _ = ran(names, 10, seed, are_named=False)
-        named, figures = ran(names, 10, seed)
-        assert named[: len(drawn)] == drawn
-        missing = [name for name in names if name not in {each.fault for each in drawn}]
-        assert [each.fault for each in named[len(drawn) :]] == missing
+        faults, figures = ran(names, 10, seed, are_named=False)
+        assert faults == ran(names, 10, seed)[0]
+        assert {each.fault for each in faults} == set(names)
+        assert faults[0].fault == "partition" and faults[0].ended < faults[1].begun
         assert inconclusive.UNTESTED not in figures
-        extended += bool(missing)
-    assert 0 < extended < 40
+
+
+@pytest.mark.usefixtures("on_a_network")
+@pytest.mark.parametrize("each_s", [None, 5])
+@pytest.mark.parametrize("idle", ["cut", "slow"])
+def test_of_the_default_faults_only_the_partition_must_have_an_effect(idle, each_s):
+    class IdlePeers(BusyLinks):
+        def hits(self, effect, links):
+            is_idle = effect == idle and all(CLIENT_NODE not in link for link in links)
+            return 0 if is_idle else super().hits(effect, links)
+
+    for seed in range(15):
+        system = Immortal(links=IdlePeers())
+        _, figures = ran(DEFAULT_FAULTS, 30, seed, system, are_named=False, each_s=each_s)
+        doubts = [inconclusive.NO_PARTITION.message] if idle == "cut" else None
+        assert figures.get(inconclusive.UNTESTED) == doubts and figures["no effect"]
+
+
+def test_a_first_partition_without_an_effect_is_made_up_for():
+    class Late(BusyLinks):
+        def hits(self, effect, links):
+            return super().hits(effect, links) if trio.current_time() > 15 else 0
+
+    _, figures = ran(["partition"], system=MemorySystem(links=Late()))
+    first, *_, last = figures["effects"]
+    assert (first["had_effect"], last["had_effect"], last["targets"][0]) == (False, True, "all")
+    assert inconclusive.UNTESTED not in figures
+
+
+@pytest.mark.parametrize("name", sorted(SYSTEMS.keys() - {"postgres"}))
+def test_a_built_in_cluster_states_its_failover_time_and_its_leaders(name):
+    adapter = SYSTEMS[name]
+    assert failover_of(adapter)
+    assert adapter.leader is not Processes.leader or hasattr(adapter, "current_leaders")
+
+
+def test_only_the_author_of_an_adapter_gets_advice_about_it(tmp_path):
+    class Mine(SYSTEMS["quorate"]):
+        pass
+
+    for adapter in (SYSTEMS["quorate"], Mine):
+        system = configured(adapter, {"tiered": "false"})(tmp_path)
+        system.stop()
+        run = LiveRun(LivePlan(["kill"], 1, 1), system, RegisterWorkload(), [].append)
+        run.saw("kill", [1], 0, Evidence(False, "still there"))
+        assert str(run.figures()).count("adapter") == (2 if adapter is Mine else 0)
 
 
 def test_a_fault_that_the_time_limit_has_left_no_effect_is_repeated():
@@ -87,9 +149,9 @@ def test_a_fault_that_the_time_limit_has_left_no_effect_is_repeated():
         def hits(self, effect, links):
             return int(trio.current_time())
 
-    (first, *_), _ = ran(["partition"])
+    (first, *_), _ = ran(["slow"])
     limit_s = first.begun / 1e9 + 1e-6
-    _, figures = ran(["partition"], limit_s, system=MemorySystem(links=Idle()))
+    _, figures = ran(["slow"], limit_s, system=MemorySystem(links=Idle()))
     assert [row["had_effect"] for row in figures["effects"]] == [False, True]
 
 
@@ -114,7 +176,7 @@ def test_a_named_fault_that_stops_no_process_is_doubted_whatever_the_others_did(
     system = Immortal(links=BusyLinks())
     _, figures = ran([fault, "partition"], system=system, each_s=each_s)
     assert any(row["had_effect"] for row in figures["effects"])
-    assert figures[inconclusive.UNTESTED] == [inconclusive.stopped_nothing(fault)]
+    assert figures[inconclusive.UNTESTED] == [to_author(inconclusive.stopped_nothing(fault))]
 
 
 class Electing(MemorySystem):
@@ -140,31 +202,31 @@ def test_a_stated_failover_time_isolates_the_leader_for_three_times_as_long():
 def test_a_stated_failover_time_takes_nothing_from_the_other_faults(seed):
     names, system = ["kill", "pause", "partition"], Electing(links=BusyLinks())
     (_, *stated), _ = ran(names, 30, seed, system, are_named=False)
-    plain, _ = ran(names, 30, seed, are_named=False)
+    (_, *plain), _ = ran(names, 30, seed, are_named=False)
     assert [each.fault for each in stated] == [each.fault for each in plain] != []
 
 
 def test_the_figures_name_the_faults_that_ran_and_the_others():
     system = Electing(links=BusyLinks())
     _, figures = ran(["kill", "pause:one", "partition"], 0.01, system=system, are_named=False)
-    assert figures["faults that ran"] == "partition"
-    assert figures["faults not run"] == "kill, pause:one"
+    assert figures["faults that ran"] == "partition, kill"
+    assert figures["faults not run"] == "pause:one"
 
 
 def test_a_run_without_another_leader_names_each():
     system = Electing(links=BusyLinks())
     system.failover_s = None
     _, figures = ran(["partition:one"], system=system)
-    assert figures[inconclusive.LEADERS] == inconclusive.SAME_LEADERS
-    assert "--each" in inconclusive.SAME_LEADERS
+    assert figures[inconclusive.LEADERS] == to_author(inconclusive.SAME_LEADERS)
+    assert "--each" in to_author(inconclusive.SAME_LEADERS)
 
 
 def test_a_failover_time_needs_a_leader():
     system = Electing(links=BusyLinks())
     system.leader = lambda: None
     _, figures = ran(["partition"], system=system)
-    assert figures[inconclusive.UNTESTED] == [inconclusive.NO_LEADER]
-    assert figures[inconclusive.LEADERS] == inconclusive.UNKNOWN_LEADERS
+    assert figures[inconclusive.UNTESTED] == [to_author(inconclusive.NO_LEADER)]
+    assert figures[inconclusive.LEADERS] == to_author(inconclusive.UNKNOWN_LEADERS)
 
 
 @pytest.mark.parametrize("leader", ["2", 0, "127.0.0.1:27017"])
@@ -210,7 +272,7 @@ def test_nodes_that_bypass_the_links_are_noticed(kind):
 
         def is_noticed(*faults):
             run = LiveRun(LivePlan(faults, 1, 1), system, RegisterWorkload(), [].append)
-            return inconclusive.BYPASSED in run.figures()[inconclusive.UNTESTED]
+            return to_author(inconclusive.BYPASSED) in run.figures()[inconclusive.UNTESTED]
 
         start(2, SERVER, links.listens(2)).stdout.readline()
         links.publish(2, port)
