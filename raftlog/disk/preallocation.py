@@ -13,15 +13,26 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from glob import escape, iglob
-from typing import Final
+from typing import Final, NamedTuple
 
 from raftlog.volumes import Volume
 
 FILES_MAX: Final = 16_384
 """At most this many recently used files are remembered. The space behind others counts as used."""
+FILES_AT_ONCE: Final = 256
+"""More files are counted on a thread, because the caller may be the event loop."""
 AMPLE_BYTES: Final = 8 * 1024**3
 COUNT_VALID_S: Final = 0.5
 INODE_BYTES_MAX: Final = 2048
+
+
+class _Count(NamedTuple):
+    """The preallocated bytes, with the free and the written ones when their count began."""
+
+    preallocated: int = 0
+    free: int = 0
+    written: int = 0
+    valid_until: float = 0.0
 
 
 class Preallocation:
@@ -32,13 +43,13 @@ class Preallocation:
         self._device = device
         self._has_other_writer = has_other_writer
         self._is_first = True
-        self._lock = threading.Lock()
+        self._counting = threading.Lock()
         self._used: set[str] = set()
         """The files that were opened or written since the last count."""
         self._preallocated: set[str] = set()
         """The files that had preallocated space at the last count."""
-        self._counted_bytes = self._free_at_count = self._written_bytes = 0
-        self._valid_until = 0.0
+        self._written_bytes = 0
+        self._last = _Count()
 
     def note(self, path: str, written_bytes: int) -> None:
         """Remember a file that was opened or written."""
@@ -58,15 +69,19 @@ class Preallocation:
         lists_files, self._is_first = self._is_first or self._has_other_writer, False
         total = volume.total_bytes
         if volume.free_bytes > max(total // 4, min(total // 2, AMPLE_BYTES)):
+            self._last = _Count()
             return volume
-        with self._lock:
-            has_changed = (
-                self._changed_bytes(volume) > max(self._counted_bytes, volume.free_bytes) // 8
-            )
-            if has_changed or time.monotonic() >= self._valid_until:
-                self._count(volume.free_bytes, lists_files)
-                volume = measure()
-            extra = max(0, self._counted_bytes - self._changed_bytes(volume))
+        last = self._last
+        has_changed = self._changed(last, volume) > max(last.preallocated, volume.free_bytes) // 8
+        if has_changed or time.monotonic() >= last.valid_until:
+            # A start, and a compaction's process, have no clients that would wait.
+            if lists_files or len(self._used) + len(self._preallocated) <= FILES_AT_ONCE:
+                self._count(measure, lists_files)
+            elif not self._counting.locked():
+                with suppress(RuntimeError):  # Without a thread, the last count runs down.
+                    threading.Thread(target=self._count, args=(measure, False), daemon=True).start()
+        last, volume = self._last, measure()
+        extra = max(0, last.preallocated - self._changed(last, volume))
         # XFS makes inodes from free blocks, so it reports few of them when it has few blocks.
         are_inodes_limited = volume.free_inodes < volume.free_bytes // INODE_BYTES_MAX
         inodes = 0 if are_inodes_limited else extra // INODE_BYTES_MAX
@@ -76,11 +91,22 @@ class Preallocation:
             free_inodes=volume.free_inodes + inodes,
         )
 
-    def _changed_bytes(self, volume: Volume) -> int:
-        return self._written_bytes + abs(volume.free_bytes - self._free_at_count)
+    def _changed(self, since: _Count, volume: Volume) -> int:
+        return self._written_bytes - since.written + abs(volume.free_bytes - since.free)
 
-    def _count(self, free_bytes: int, lists_files: bool) -> None:
-        self._free_at_count, self._written_bytes = free_bytes, 0
+    def _count(self, measure: Callable[[], Volume], lists_files: bool) -> None:
+        if not self._counting.acquire(blocking=False):
+            return
+        try:
+            written, free = self._written_bytes, measure().free_bytes
+            found = self._preallocated_bytes(lists_files)
+            self._last = _Count(found, free, written, time.monotonic() + COUNT_VALID_S)
+        except OSError:
+            self._last = _Count()
+        finally:
+            self._counting.release()
+
+    def _preallocated_bytes(self, lists_files: bool) -> int:
         used, self._used = self._used, set()
         paths = self._preallocated | used
         if lists_files:
@@ -98,8 +124,7 @@ class Preallocation:
                 if size := self._bytes_behind_end(file):
                     by_inode[file.st_ino] = size
                     self._preallocated.add(path)
-        self._counted_bytes = sum(by_inode.values())
-        self._valid_until = time.monotonic() + COUNT_VALID_S
+        return sum(by_inode.values())
 
     def _bytes_behind_end(self, file: os.stat_result) -> int:
         # The last block is partly empty, and the list of extents takes up to 16 bytes per 4 KiB.
