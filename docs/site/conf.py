@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import builtins
 import re
+import warnings
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -50,6 +52,8 @@ html_theme = "furo"
 html_title = f"quorate {release}"
 html_copy_source = False
 html_show_copyright = False
+html_static_path = ["narrow.css"]
+html_css_files = ["narrow.css"]
 html_extra_path = ["index.html"]
 html_search_scorer = str(HERE / "scorer.js")
 
@@ -63,6 +67,52 @@ def add_navigation(app: Sphinx, page: str, source: list[str]) -> None:
         links = re.findall(r"^- \[(.+?)\]\((.+?)\.md\)", section, re.MULTILINE)
         entries = "".join(f"{title.replace('`', '')} <{path}>\n" for title, path in links)
         source[0] += f"\n```{{toctree}}\n:hidden:\n:caption: {caption}\n\n{entries}```\n"
+
+
+def expand_tables(app: Sphinx, page: str, source: list[str]) -> None:
+    """Turn each row of the tables of settings and metrics into an entry with its own link.
+
+    The tables are too wide for the page, and the search cannot find a row by its name.
+    """
+
+    def entries(table: re.Match[str]) -> str:
+        header, _, *rows = (re.split(r"(?<!\\)\|", row)[1:-1] for row in table[0].splitlines())
+        text = ""
+        for names, *cells, meaning in rows:
+            facts = [
+                f"*{label.strip()}:* {cell.strip()}"
+                for label, cell in zip(header[1:-1], cells, strict=True)
+                if cell.strip()
+            ]
+            body = f"{meaning.strip()}\n\n{'; '.join(facts)}"
+            for name in re.findall(r"`(.+?)`", names):
+                is_repeated = ("entry", name) in app.env.domains.standard_domain.objects
+                option = ":no-index:" if is_repeated else ""
+                text += f"```{{entry}} {name}\n{option}\n\n{body}\n```\n\n"
+        return text
+
+    source[0] = re.sub(r"^\| name \|.*\n(?:\|.*\n)+", entries, source[0], flags=re.MULTILINE)
+
+
+def load_exports(app: Sphinx, page: str, source: list[str]) -> None:
+    """Show autodoc the public names of the modules on this page.
+
+    By itself it misses names that are loaded on first use. In a module without `__all__` that is
+    imported under an alias, it also mistakes every definition for an import.
+    """
+    for alias in re.findall(r"automodule:: (\S+)", source[0]):
+        module = import_module(alias)
+        members = vars(module)
+        defined = [
+            name
+            for name, thing in members.items()
+            if callable(thing)
+            and getattr(thing, "__module__", "") == module.__name__
+            and not name.startswith("_")
+        ]
+        with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+            for name in members.setdefault("__all__", defined):
+                members[name] = getattr(module, name)
 
 
 def adapt_docstring(
@@ -97,4 +147,7 @@ def setup(app: Sphinx) -> None:
     app.add_lexer("mermaid", TextLexer)  # Drawing these diagrams needs a script from the network.
     app.connect("doctree-read", keep_builtins_unlinked)
     app.connect("source-read", add_navigation)
+    app.add_object_type("entry", "entry", objname="reference")
+    app.connect("source-read", expand_tables)
+    app.connect("source-read", load_exports)
     app.connect("autodoc-process-docstring", adapt_docstring)

@@ -34,7 +34,10 @@ var Scorer = {
   score(result) {
     const [page, title, , , score, , kind] = result;
     const query = new URLSearchParams(location.search).get("q").trim();
-    if (kind === "object") return `.${title}`.endsWith(`.${query}`) ? 40 : 0;
+    if (kind === "object") {
+      if (title === query) return 100;
+      return page.startsWith("docs/api/") && title.endsWith(`.${query}`) ? 40 : 0;
+    }
     const bonus = /^docs\/(start|use|operate)\//.test(page) ? 12 : 0;
     if (kind !== "text") return score + bonus;
     const { match, heading, anchor } = Scorer.bestHeading(page, query);
