@@ -143,4 +143,4 @@ def stay_beside_a_clone(patch: Patch) -> None:
 @mutant()
 def forget_every_lost_peer(patch: Patch) -> None:
     """Plant a bug: a broker forgets a disconnected peer's process although it worked with it."""
-    patch.setattr(Identities, "_is_alone", lambda self: True)
+    patch.setattr(KnownTimelines, "_confirm", lambda self: None)

@@ -305,16 +305,13 @@ class Identities:
                 links.heard_rounds[node] = theirs.first_round  # A clone may have come further.
             links.tell_rounds(node, wanted=theirs.first_round is not None)
         if self._timelines is not None:
+            self._timelines.await_frame(node)
             _introduce(self._timelines, theirs)
 
     def closed(self, node: int) -> None:
-        """Record that the connections to `node` are closed.
-
-        A node that has received nothing but handshakes has joined no history yet. It forgets the
-        peer's process, which may have given way to its clone: it would refuse the one that stays.
-        """
-        if self._timelines is not None and self._is_alone():
-            self._timelines.forget(node)
+        """Record that the connections to `node` are closed."""
+        if self._timelines is not None:
+            self._timelines.closed(node)
 
     def refusals(self) -> list[tuple[int, PeerRefusal]]:
         """Return the nodes for which a process is currently being refused, each with the reason."""

@@ -64,7 +64,9 @@ class KnownTimelines:
         self._engine, self._me, self._on_stale_directory = engine, engine.me, on_stale_directory
         self.all: dict[ReplicaId, Timeline] = {}
         self._load(engine.wal.control_records)
-        self._loaded = {replica.node: {replica: runs} for replica, runs in self.all.items()}
+        self._unconfirmed: dict[int, tuple[int, dict[ReplicaId, Timeline]]] = {}
+        """For each peer that has sent only its handshake: the bytes received from its node before,
+        and what is known of it without that handshake."""
         first = engine.wal.first_round
         run = TimelineRun(max(0, engine.reactor.wall_ms()), incarnation, recovery, first, first)
         self.all[self._me] = timelines.continued(self.all.get(self._me, ()), run)
@@ -140,13 +142,38 @@ class KnownTimelines:
             self.send()
             self._send_all(replica.node)
 
-    def forget(self, node: int) -> None:
-        """Go back to what was known of the disconnected peer `node` when this process started."""
-        if (peer := self._peers.pop(node, None)) is not None:
-            loaded = self._loaded.get(node, {})
-            self.all.pop(peer[0], None)
-            self.all |= loaded
-            self._engine.wal.set_control_record(node, timelines.encode(loaded))
+    def await_frame(self, node: int) -> None:
+        """Treat the handshake of `node` as provisional until a frame follows. Call this first.
+
+        The peer may be about to give way to its clone. Whoever remembered its process, or had been
+        told of it, would then refuse the one that stays.
+        """
+        self._confirm()
+        known = {replica: runs for replica, runs in self.all.items() if replica.node == node}
+        self._unconfirmed.setdefault(node, (self._engine.links.traffic[node].received_bytes, known))
+
+    def closed(self, node: int) -> None:
+        """Forget the handshake of the disconnected peer `node`, if no frame has followed it."""
+        self._confirm()
+        if node in self._unconfirmed:
+            _, known = self._unconfirmed.pop(node)
+            self._peers.pop(node, None)
+            self.all = {k: runs for k, runs in self.all.items() if k.node != node} | known
+            self._unsent = {k: runs for k, runs in self._unsent.items() if k.node != node} | known
+            self._engine.wal.set_control_record(node, timelines.encode(known))
+
+    def _confirm(self) -> None:
+        for node, (received_bytes, _) in list(self._unconfirmed.items()):
+            if self._engine.links.traffic[node].received_bytes > received_bytes:
+                del self._unconfirmed[node]
+                self._unsent |= {k: runs for k, runs in self.all.items() if k.node == node}
+                self._has_event = True
+
+    def _encode_confirmed(self, news: Mapping[ReplicaId, Timeline]) -> bytes:
+        confirmed = {k: runs for k, runs in news.items() if k.node not in self._unconfirmed}
+        for _, known in self._unconfirmed.values():
+            confirmed |= known
+        return timelines.encode(confirmed)
 
     def _before_group_commit(self, is_election: bool) -> None:
         """Run just before the write-ahead log writes a group commit (one batch of writes), and add
@@ -181,13 +208,14 @@ class KnownTimelines:
     def send(self) -> None:
         """Send all peers what this node has newly learned about the processes on any data
         directory, so that they also learn about nodes that they have no connection to."""
+        self._confirm()
         if self._unsent:
-            body, self._unsent, self._has_event = timelines.encode(self._unsent), {}, False
+            body, self._unsent, self._has_event = self._encode_confirmed(self._unsent), {}, False
             for node in self._peers:
                 self._engine.links.send_frame(node, frames.TIMELINES, [body])
 
     def _send_all(self, node: int) -> None:
-        self._engine.links.send_frame(node, frames.TIMELINES, [timelines.encode(self.all)])
+        self._engine.links.send_frame(node, frames.TIMELINES, [self._encode_confirmed(self.all)])
 
     def _run_of(self, node: int) -> TimelineRun | None:
         replica, incarnation = self._peers.get(node, (self._me, None))
@@ -212,12 +240,17 @@ class KnownTimelines:
         """Handle a frame in which a peer lists the processes that it knows to have run on each data
         directory, and merge those lists into this node's. That always succeeds, because the
         handshake has refused any peer whose lists show a split of the cluster by copied disks."""
+        self._confirm()
         was_unknown = self._run_of(sender.node) is None
         for replica, news in timelines.decode(body).items():
             if replica == self._me:
                 self._learn_of_itself(sender.node, news)
             else:
                 self._learn(replica, news)
+            if news and replica.node in self._unconfirmed and replica in self.all:
+                received_bytes, known = self._unconfirmed[replica.node]
+                runs = timelines.shortened(timelines.merged(known.get(replica, ()), news))
+                self._unconfirmed[replica.node] = received_bytes, {replica: runs}
         if self._has_event:
             self.send()
         if was_unknown and self._run_of(sender.node) is not None:

@@ -537,6 +537,34 @@ def test_a_handshake_with_no_frame_after_it_is_no_fork(monkeypatch):
     assert within(cluster, 5, lambda: third.running and third.mesh.connected() == [1, 2])
 
 
+def test_a_handshake_is_no_fork_for_a_broker_that_has_other_peers_either(monkeypatch):
+    """The clone works with brokers 2 and 3. Brokers 4 and 5 have only met each other."""
+    monkeypatch.setattr("partitions.testing.mesh.BACKOFF_MAX_US", 50_000)
+    monkeypatch.setattr("partitions.testing.mesh.CONNECT_US", 10_000)
+    cluster = SimCluster(1, 5, whole_trace=False)
+    cluster.start()
+    cluster.run(cluster.all_alive())
+    original, *others = cluster.brokers.values()
+    for broker in cluster.running():
+        broker.kill()
+    clone = original.clone(cluster.new_address())
+    clone.find_disk(original.disk.copy(Random(1)), is_copy=True)
+    cuts = [(a, b) for a in (clone.address, 2, 3) for b in (4, 5)] + [(1, 2), (1, 3), (1, 5)]
+    for link in [*cuts, (1, 4)]:
+        cluster.cut_link(*link)
+    for broker in original, clone, *others:
+        broker.start()
+        wait(cluster, 1)
+    cluster.world.network.heal()
+    for link in cuts:
+        cluster.cut_link(*link)
+    assert cluster.reactor.run_until(lambda: 1 in others[2].mesh._links, limit_us=20_000_000)
+    original.kill()
+    wait(cluster, 1)
+    cluster.heal()
+    assert within(cluster, 5, lambda: all(len(each.mesh.connected()) == 4 for each in others))
+
+
 def test_a_broker_that_has_worked_with_the_original_never_joins_the_clone(monkeypatch):
     cluster, original, third, cut_only = with_a_clone_that_has_voted(monkeypatch)
     cut_only((1, 2))
