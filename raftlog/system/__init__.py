@@ -51,6 +51,7 @@ try:
     from raftlog.system.processes import (
         RunningProcess,
         can_preload,
+        cpu_throttling,
         describe,
         exit_descriptor,
         start_time,
@@ -80,6 +81,7 @@ __all__ = [
     "cgroup_memory_limits",
     "client_context",
     "describe",
+    "cpu_throttling",
     "die_first",
     "exit_descriptor",
     "has_closed",

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
@@ -18,6 +19,15 @@ def read(path: str | Path) -> str:
         return Path(path).read_text("utf-8", "replace")
     except OSError:
         return ""
+
+
+def cgroups(controller: str, root: Path) -> Iterator[Path]:
+    """Yield the folders of this process's cgroup and its ancestors, in cgroups v1 and v2."""
+    for line in read(root / "proc/self/cgroup").splitlines():
+        _, controllers, path = line.split(":", 2)
+        if not controllers or controller in controllers.split(","):
+            own = Path(path.lstrip("/"))
+            yield from [root / "sys/fs/cgroup" / controllers / each for each in (own, *own.parents)]
 
 
 def names(directory: str) -> list[str]:

@@ -68,16 +68,11 @@ def cgroup_memory_limits(root: Path = Path("/")) -> Iterator[tuple[int, str]]:
     Both cgroup v1 and v2 are read. `memory.high` counts as a limit, because above it the kernel
     throttles a process until it hardly runs.
     """
-    for line in kernel.read(root / "proc/self/cgroup").splitlines():
-        _, controllers, path = line.split(":", 2)
-        if controllers not in ("", "memory"):
-            continue
-        names = ("memory.limit_in_bytes",) if controllers else ("memory.max", "memory.high")
-        own = Path(path.lstrip("/"))
-        for group, name in product((own, *own.parents), names):
-            size = kernel.read(root / "sys/fs/cgroup" / controllers / group / name).strip()
-            if size.isdecimal():  # else it is not mounted here, or "max"
-                yield int(size), name
+    names = "memory.limit_in_bytes", "memory.max", "memory.high"
+    for group, name in product(kernel.cgroups("memory", root), names):
+        size = kernel.read(group / name).strip()
+        if size.isdecimal():  # else it is not mounted here, or "max"
+            yield int(size), name
 
 
 def die_first() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
 import time
 from pathlib import Path
@@ -56,3 +57,13 @@ def describe(pid: int) -> RunningProcess | None:
         return RunningProcess(name, int(rest.split()[1]), arguments) if rest else None
     words = kernel.output("ps", "-ww", "-o", "ppid=", "-o", "args=", "-p", str(pid)).split()
     return RunningProcess(Path(words[1]).name, int(words[0]), words[1:]) if words[1:] else None
+
+
+def cpu_throttling(root: Path = Path("/")) -> dict[str, tuple[int, int]]:
+    """Return (periods, throttled periods) so far, for this process's cgroup and its ancestors."""
+    found = {}
+    for group in kernel.cgroups("cpu", root):
+        text = kernel.read(group / "cpu.stat")
+        if counts := re.search(r"nr_periods (\d+)\s+nr_throttled (\d+)", text):
+            found[str(group)] = int(counts[1]), int(counts[2])
+    return found

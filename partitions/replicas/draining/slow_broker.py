@@ -1,10 +1,11 @@
-"""Warns about a broker whose event loop often stands still.
+"""Warns about a broker whose event loop often stands still, or that a CPU limit throttles.
 
 Its own latencies do not show that: a request is timed from when the loop has read it.
 """
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Iterator
 from typing import Final
 
@@ -25,6 +26,10 @@ RECENT_US: Final = 5_000_000
 """Pauses go on if there were `STOPS_MIN` in the last minute, and one has ended this recently."""
 SUSPECT_US: Final = 30_000_000
 """A broker counts as suspect for this long after repeated pauses."""
+THROTTLE_LOOKS: Final = 5
+"""Throttling is judged over this many samples, which span 20 s."""
+Throttling = dict[str, tuple[int, int]]
+"""For each cgroup, the periods of its CPU limit so far, and how many of them were throttled."""
 
 
 class SlowBroker:
@@ -33,19 +38,32 @@ class SlowBroker:
     def __init__(self, reactor: Reactor, node: int) -> None:
         self._node = node
         self._pauses: Callable[[], LongPauses] = LongPauses
+        self._throttling: Callable[[], Throttling] = dict
+        self._samples = deque[Throttling]([{}], THROTTLE_LOOKS)
         self._was_slow = False
         self._task = PeriodicTask(reactor, "slow broker", self._look)
 
-    def start(self, pauses: Callable[[], LongPauses]) -> None:
-        """Begin to watch `pauses()`, the long pauses of the last minute."""
-        self._pauses = pauses
+    def start(self, pauses: Callable[[], LongPauses], cpu: Callable[[], Throttling] = dict) -> None:
+        """Begin to watch `pauses()`, the long pauses of the last minute, and `cpu()`."""
+        self._pauses, self._throttling = pauses, cpu
         self._task.after(LOOK_US)
 
     def warnings(self) -> Iterator[HealthWarning]:
         """Yield a warning if the broker is slow."""
-        pauses = self._pauses()
-        if pauses.total_us >= SLOW_US:
-            yield HealthWarning(HealthCause.BROKER_SLOW, f"broker {self._node} is {_slow(pauses)}")
+        for finding in self._findings():
+            yield HealthWarning(HealthCause.BROKER_SLOW, f"broker {self._node} is {finding}")
+
+    def _findings(self) -> Iterator[str]:
+        if (pauses := self._pauses()).total_us >= SLOW_US:
+            yield _slow(pauses)
+        first, last = self._samples[0], self._samples[-1]
+        for group in sorted(first.keys() & last.keys()):
+            periods, throttled = last[group][0] - first[group][0], last[group][1] - first[group][1]
+            if 2 * throttled > periods > 0:
+                yield (
+                    f"slow: the CPU limit of {group} has throttled it in {throttled} of the last "
+                    f"{periods} periods; raise or remove the limit"
+                )
 
     def is_starved(self) -> bool:
         """Return whether the broker is slow because it was not running, and its pauses go on."""
@@ -61,13 +79,13 @@ class SlowBroker:
 
     def _look(self) -> None:
         self._task.after(LOOK_US)
-        pauses = self._pauses()
-        is_slow = pauses.total_us >= SLOW_US
-        if is_slow and not self._was_slow:
-            log.warning("broker slow", reason=f"it is {_slow(pauses)}")
-        elif self._was_slow and not is_slow:
+        self._samples.append(self._throttling())
+        finding = next(self._findings(), None)
+        if finding and not self._was_slow:
+            log.warning("broker slow", reason=f"it is {finding}")
+        elif self._was_slow and not finding:
             log.info("broker no longer slow")
-        self._was_slow = is_slow
+        self._was_slow = finding is not None
 
 
 def _was_not_running(pauses: LongPauses) -> bool:

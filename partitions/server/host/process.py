@@ -394,7 +394,7 @@ def _sources(
 
 def _watch_loop(broker: Broker, watch: LoopWatch) -> None:
     watch.start()
-    broker.slowness.start(watch.long_pauses)
+    broker.slowness.start(watch.long_pauses, system.cpu_throttling)
     poller.current().wait_directly(watch)
 
 
