@@ -318,15 +318,18 @@ class Node:
             replica.become_follower(RoleEvent.HIGHER_TERM, replica.term + 1, None)
             self.leader_lost(now_us, first=True)
 
-    def step_down(self, now_us: int) -> None:
+    def step_down(self, now_us: int, successor: ReplicaId | None = None) -> None:
         """Stop leading, if this replica leads, and give the others five election timeouts to elect.
 
         Its log is the longest, so it would win again if it campaigned as early as they do.
+        A `successor` is told to campaign at once, even if it lacks entries.
         """
         replica = self._replica
         replica.now_us = max(replica.now_us, now_us)
         if replica.role is Role.LEADER:
-            replica.become_follower(RoleEvent.QUORUM_LOST, replica.term, None)
+            replica.become_follower(RoleEvent.STEPPED_DOWN, replica.term, None)
+            if successor is not None:
+                replica.send(successor, TimeoutNow(replica.term))
             state = replica.state
             assert type(state) is Follower
             state.since_us += 5 * replica.timing.election_max_us
@@ -373,6 +376,10 @@ class Node:
         Raises NotLeader, and Misconfigured if `target` is not a voter.
         """
         transfer.begin(self._replica, target)
+
+    def extend_transfer(self, now_us: int) -> None:
+        """Give a transfer's target another election timeout to catch up, up to 10 s in all."""
+        transfer.extend(self._replica, now_us)
 
     def transfer_refusal(self, target: ReplicaId) -> RaftError | None:
         """Return the error that a leadership transfer to `target` would raise now, or None if it

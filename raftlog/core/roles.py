@@ -26,6 +26,7 @@ class RoleEvent(Enum):
     LEADER_SEEN = "another leads our term"
     HIGHER_TERM = "a later term exists"
     QUORUM_LOST = "no quorum heard in time"
+    STEPPED_DOWN = "the application gives up the leadership"
     REMOVED = "removed from the voters, and that is committed"
 
 
@@ -45,6 +46,7 @@ TRANSITIONS: dict[tuple[Role, RoleEvent], Role] = {
     (Role.CANDIDATE, RoleEvent.HIGHER_TERM): Role.FOLLOWER,
     (Role.LEADER, RoleEvent.HIGHER_TERM): Role.FOLLOWER,
     (Role.LEADER, RoleEvent.QUORUM_LOST): Role.FOLLOWER,
+    (Role.LEADER, RoleEvent.STEPPED_DOWN): Role.FOLLOWER,
     (Role.LEADER, RoleEvent.REMOVED): Role.FOLLOWER,
 }
 
@@ -59,14 +61,17 @@ IMPOSSIBLE: dict[tuple[Role, RoleEvent], str] = {
     (Role.FOLLOWER, RoleEvent.VOTE_LOST): _ASKS_NOBODY,
     (Role.FOLLOWER, RoleEvent.LEADER_SEEN): "it notes the leader and stays a follower",
     (Role.FOLLOWER, RoleEvent.QUORUM_LOST): _NOT_LEADING,
+    (Role.FOLLOWER, RoleEvent.STEPPED_DOWN): "it has no leadership to give up",
     (Role.FOLLOWER, RoleEvent.REMOVED): _STAYS,
     (Role.PRE_CANDIDATE, RoleEvent.TIMEOUT_NOW): _FIRST_FOLLOWS,
     (Role.PRE_CANDIDATE, RoleEvent.VOTE_WON): "it has asked for pre-votes only",
     (Role.PRE_CANDIDATE, RoleEvent.QUORUM_LOST): _NOT_LEADING,
+    (Role.PRE_CANDIDATE, RoleEvent.STEPPED_DOWN): "it has no leadership to give up",
     (Role.PRE_CANDIDATE, RoleEvent.REMOVED): _STAYS,
     (Role.CANDIDATE, RoleEvent.PRE_VOTE_WON): "it counts votes: late pre-votes are ignored",
     (Role.CANDIDATE, RoleEvent.TIMEOUT_NOW): _FIRST_FOLLOWS,
     (Role.CANDIDATE, RoleEvent.QUORUM_LOST): _NOT_LEADING,
+    (Role.CANDIDATE, RoleEvent.STEPPED_DOWN): "it has no leadership to give up",
     (Role.CANDIDATE, RoleEvent.REMOVED): _STAYS,
     (Role.LEADER, RoleEvent.ELECTION_DUE): "a leader has no election timeout",
     (Role.LEADER, RoleEvent.PRE_VOTE_WON): _ASKS_NOBODY,
@@ -163,6 +168,8 @@ class TransferInProgress:
     due_us: int = -1
     """The transfer is abandoned at this time. It is -1 until the next tick sets it."""
     told: bool = False
+    limit_us: int = -1
+    """No extension goes beyond this time. It is set together with the first `due_us`."""
 
 
 @dataclass(slots=True)

@@ -2,7 +2,7 @@
 
 The leader stops accepting proposals, waits until the target has its whole log, and tells it to
 campaign at once. Voters accept that campaign although they hear a leader. If there is no new leader
-after an election timeout, the old one continues.
+after an election timeout, the old one continues, unless its application extends the transfer.
 """
 
 from __future__ import annotations
@@ -13,6 +13,8 @@ from raftlog.core.roles import RaftLeader, TransferInProgress
 from raftlog.errors import Misconfigured, NotLeader, RaftError
 from raftlog.messages import TimeoutNow
 from raftlog.types import ReplicaId
+
+EXTENDED_MAX_US = 10_000_000
 
 
 def refusal(replica: RaftReplica, target: ReplicaId) -> RaftError | None:
@@ -63,5 +65,14 @@ def tick(replica: RaftReplica, leader: RaftLeader) -> None:
         return
     if transfer.due_us < 0:
         transfer.due_us = replica.now_us + replica.timing.election_max_us
+        transfer.limit_us = replica.now_us + EXTENDED_MAX_US
     elif replica.now_us >= transfer.due_us:
         leader.transfer = None
+
+
+def extend(replica: RaftReplica, now_us: int) -> None:
+    """Restart a transfer's timeout, within `EXTENDED_MAX_US`, unless TimeoutNow has been sent."""
+    leader = replica.state
+    if type(leader) is RaftLeader and leader.transfer is not None and not leader.transfer.told:
+        due_us = min(now_us + replica.timing.election_max_us, leader.transfer.limit_us)
+        leader.transfer.due_us = max(leader.transfer.due_us, due_us)

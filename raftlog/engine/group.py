@@ -278,9 +278,9 @@ class Group:
         self.node.renew_term(now_us)
         self.mark_dirty()
 
-    def step_down(self, now_us: int) -> None:
-        """Stop leading without a successor, and let the other voters elect one."""
-        self.node.step_down(now_us)
+    def step_down(self, now_us: int, successor: ReplicaId | None = None) -> None:
+        """Stop leading at once, and let the other voters elect. A `successor` campaigns first."""
+        self.node.step_down(now_us, successor)
         self.mark_dirty()
 
     def campaign(self, now_us: int) -> None:

@@ -304,6 +304,29 @@ class TestElections:
         assert not node.transferring
         assert (node.role is Role.LEADER) == target_is_gone
 
+    @pytest.mark.parametrize("was_told", [False, True])
+    def test_a_transfer_is_extended_to_ten_seconds_but_not_after_timeout_now(self, was_told):
+        world = leader()
+        node, step_us = world["A"], TIMING.election_max_us // 4
+        world.crash("B")
+        if not was_told:
+            world.propose("A", b"x")
+        node.transfer(rid("B"))
+        began_us = world.now
+        while node.transferring and world.now < began_us + 20_000_000:
+            node.extend_transfer(world.now)
+            world.advance(step_us)
+        limit_us = TIMING.election_max_us if was_told else 10_000_000
+        assert limit_us <= world.now - began_us <= limit_us + 2 * step_us
+
+    def test_the_successor_of_a_step_down_need_not_have_all_entries(self) -> None:
+        world = leader()
+        world["A"].propose(EntryKind.DATA, 1, b"never sent")
+        world["A"].step_down(world.now, rid("C"))
+        world.hosts["A"].pump()
+        world.settle()
+        assert world["C"].role is Role.LEADER
+
     def test_a_transfer_is_given_up_by_transferring_to_itself(self) -> None:
         world = leader()
         node = world["A"]

@@ -15,6 +15,7 @@ from raftlog.testing.simulation.runner import run_seed
 from raftlog.types import Role
 from tests.raftlog.diagrams import diagram
 
+from .harness import TIMING, voters
 from .script import run_file
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -51,6 +52,9 @@ def test_every_transition_happens(monkeypatch: pytest.MonkeyPatch) -> None:
         return next_role(role, event)
 
     monkeypatch.setattr(replica, "next_role", noting)
+    world = voters(TIMING)
+    world.elect("A")
+    world["A"].step_down(world.now)
     for path in sorted(TRANSCRIPTS.glob("*.txt")):
         run_file(path, rewrite=False)
     for seed in range(1, SEEDS_MAX + 1):
