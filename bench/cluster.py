@@ -210,8 +210,12 @@ def running(
 
 
 def _report_hand_overs(directory: Path) -> None:
-    """Show the log lines of brokers that have drained in a run, which changes its figures."""
-    for path in sorted(directory.glob("data/*/broker.log")):
+    """Show the log lines of brokers that have drained or stepped down, which changes figures."""
+    paths, count = sorted(directory.glob("data/*/broker.log")), 0
+    for path in paths:
         for line in path.read_text(errors="replace").splitlines():
-            if " draining " in line and "reason=" in line and "stopping" not in line:
-                sys.stderr.write(f"hand-over: {line}\n")
+            drains = " draining " in line and "reason=" in line and "stopping" not in line
+            if drains or " stepping down " in line:
+                count += 1
+                sys.stderr.write(f"hand-over: {path.parent.name}: {line}\n")
+    sys.stderr.write(f"hand-overs: {count} in the logs of {len(paths)} brokers\n")
