@@ -416,6 +416,7 @@ class Broker:
     def _use_level(self, image: MetadataImage) -> None:
         if image.feature_level >= LARGE_DATA:
             self.engine.references.min_bytes = self._settings.integer("wal.reference.min.bytes")
+            self.engine.references.adapts = "wal.reference.min.bytes" not in self._settings.static
         if image.feature_level >= COALESCED_COMMITS:
             self.engine.coalesce_commits()
 

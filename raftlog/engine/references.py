@@ -9,12 +9,14 @@ costs:
   as much, and so on. Further entries in one of these files cost nothing.
 - Syncing a file also writes its earlier unsynced entries, which the write-ahead log has copies of.
   So large appends must be a fair share of the group's bytes.
+- While the disk's throughput holds writes back, bytes cost more than syncs, and much smaller
+  appends get references too. `ThroughputLimit` finds out when that is so.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TypeGuard
+from typing import NamedTuple, TypeGuard
 
 from raftlog.engine.group import Group
 from raftlog.ready import Ready
@@ -33,6 +35,118 @@ BACKLOG_PER_BYTE = 8
 """Writing a large append only to its group's file requires a sync of that file, which also flushes
 the earlier unsynced bytes. Each byte of such an append is considered worth flushing this many
 earlier ones; with more, it is copied into the write-ahead log."""
+SMALL_APPEND_BYTES = 8 * 1024
+SMALL_APPEND_FILES = threshold(64, tiny=(2, 8))
+"""While the disk's throughput is the limit, an append of `SMALL_APPEND_BYTES` gets a reference, in
+up to this many files per sync. A smaller one saves nothing, because the sync rewrites the file's
+last page and its inode."""
+
+SAMPLE_US = threshold(1_000_000, tiny=(20_000, 200_000))
+"""The least time between two samples of the disk's counters."""
+BUSY_SHARE = 0.75
+SLOW_SYNC_US = 8_000
+"""The disk is saturated if syncs run for `BUSY_SHARE` of the time, and take this long on average.
+Under group commit, even a fast disk is nearly always syncing."""
+SPEEDUP_MIN = 1.1
+SPEEDUP_MAX = 2.25
+"""References must raise the write rate by `SPEEDUP_MIN`. They can about double it at best, so more
+than `SPEEDUP_MAX` means that the disk itself has become faster."""
+COLLAPSE = 0.5
+"""Below this fraction of the rate with copies, references stop unless they have gains to spend."""
+CREDIT_FIRST = 2.0
+CREDIT_MAX = 6.0
+"""How far references may fall behind the required rate, at first and at most, in sample intervals.
+The first syncs are slow because they also flush earlier writes."""
+BACKOFF_MIN = 60
+"""The first wait after references have not paid, in sample intervals."""
+DECISION_AGE_MAX = 600
+"""After this many sample intervals, the other way is measured again: load and disk may change."""
+
+
+class DiskSample(NamedTuple):
+    """The write-ahead log's running totals at the end of a sync."""
+
+    time_us: int
+    syncs: int
+    sync_us: int
+    copied_bytes: int
+    """The bytes written to the write-ahead log itself."""
+    durable_bytes: int
+    """The bytes made durable, as copies or by reference."""
+
+
+def _rate(start: DiskSample, end: DiskSample) -> float:
+    return (end.durable_bytes - start.durable_bytes) / (end.time_us - start.time_us)
+
+
+def _is_saturated(start: DiskSample, end: DiskSample) -> bool:
+    sync_us = end.sync_us - start.sync_us
+    is_busy = sync_us >= BUSY_SHARE * (end.time_us - start.time_us)
+    return is_busy and sync_us >= SLOW_SYNC_US * (end.syncs - start.syncs)
+
+
+class ThroughputLimit:
+    """Finds out whether the disk's throughput limits writes, so that small appends need references.
+
+    A disk that has run out of IOPS has the same slow syncs, but references make it several times
+    slower. Only trying tells the two apart. So when the disk is saturated, the write rate is noted
+    as the baseline, and references are used for as long as they beat it. The disk need not stay
+    saturated: references that relieve it would then switch themselves off.
+    """
+
+    def __init__(self) -> None:
+        self.files = 0
+        """In how many files per sync small appends get references now. It starts low and doubles,
+        so that a failed trial delays writes only a little."""
+        self._samples: list[DiskSample] = []
+        """The last three samples, none from before the last switch."""
+        self._baseline = 0.0
+        self._credit = 0.0
+        self._backoff = BACKOFF_MIN
+        self._expires_us = 0
+        self._retry_us: int | None = None
+
+    def is_due(self, now_us: int) -> bool:
+        """Return whether it is time for the next sample."""
+        return not self._samples or now_us - self._samples[-1].time_us >= SAMPLE_US
+
+    def add(self, sample: DiskSample) -> None:
+        """Update `files` with a sample that is due."""
+        samples = self._samples = [*self._samples[-2:], sample]
+        if self.files:
+            if self._still_pays(samples[0], samples[-2], sample):
+                self.files = min(2 * self.files, SMALL_APPEND_FILES)
+            else:
+                self.files, self._samples = 0, [sample]
+        elif len(samples) == 3 and self._is_worth_trying(samples[0], samples[1], sample):
+            self.files, self._samples = PARALLEL_SYNCS, [sample]
+            self._baseline, self._credit = _rate(samples[0], sample), CREDIT_FIRST
+            self._expires_us = sample.time_us + DECISION_AGE_MAX * SAMPLE_US
+
+    def _is_worth_trying(self, first: DiskSample, previous: DiskSample, last: DiskSample) -> bool:
+        if self._retry_us is not None and last.time_us < self._retry_us:
+            return False
+        # If a sync carries only a few small appends, it is not their bytes that make it slow.
+        least_bytes = 4 * SMALL_APPEND_BYTES * (last.syncs - first.syncs)
+        if last.copied_bytes - first.copied_bytes < least_bytes or not _rate(first, last):
+            return False
+        return _is_saturated(first, previous) and _is_saturated(previous, last)
+
+    def _still_pays(self, first: DiskSample, previous: DiskSample, last: DiskSample) -> bool:
+        """Add the last interval's gain or loss to the credit, and return whether to go on."""
+        speedup = _rate(previous, last) / self._baseline
+        self._credit += (speedup - SPEEDUP_MIN) * (last.time_us - previous.time_us) / SAMPLE_US
+        if self._credit >= CREDIT_MAX:
+            self._credit, self._backoff = CREDIT_MAX, BACKOFF_MIN
+        has_collapsed = speedup < COLLAPSE
+        if self._credit < 0 or (has_collapsed and self._credit < CREDIT_FIRST):
+            has_load_ended = has_collapsed and not _is_saturated(previous, last)
+            if not has_load_ended:
+                self._retry_us = last.time_us + self._backoff * SAMPLE_US
+                self._backoff = min(4 * self._backoff, DECISION_AGE_MAX)
+            return False
+        is_disk_faster = _rate(first, last) > SPEEDUP_MAX * self._baseline
+        return not is_disk_faster and last.time_us < self._expires_us
 
 
 class References:
@@ -44,10 +158,21 @@ class References:
         """If a group appends at least this much payload at once, the write-ahead log may point to
         the bytes in the group's own file instead of copying them, at the cost of syncing that file.
         0 means that it always copies."""
+        self.adapts = False
+        """Whether appends below `min_bytes` get references while the disk's throughput is the
+        limit."""
+        self.limit = ThroughputLimit()
         self._wal = wal
         self._checkpoint = checkpoint
         self._referable: dict[type, bool] = {}
         self._direct: dict[type, bool] = {}
+
+    def synced(self, now_us: int, sync_us: int) -> None:
+        """Note that a sync has ended. `sync_us` is the time spent waiting for syncs so far."""
+        if self.adapts and self.limit.is_due(now_us):
+            wal = self._wal.statistics()
+            durable = wal.bytes + wal.referenced_bytes - wal.unsynced_bytes
+            self.limit.add(DiskSample(now_us, wal.syncs, sync_us, wal.bytes, durable))
 
     def stage(self, group: Group, ready: Ready) -> None:
         """Add the new entries in `ready`, a batch of the group's Raft output, to the write-ahead
@@ -94,6 +219,9 @@ class References:
             return False  # the log is cut later
         if group.id in synced:
             return size >= min(self.min_bytes, ENTRY_BYTES_MIN)
+        if len(synced) < self.limit.files and size >= SMALL_APPEND_BYTES:
+            group.backlog_bytes = 0  # flushing it once is worth all the copies that are saved
+            return True
         if size < self.min_bytes * (1 + len(synced) // PARALLEL_SYNCS):
             group.backlog_bytes += size
             return False

@@ -65,6 +65,8 @@ class WalSync:
         self.inline = 0
         self.took_us = Histogram()
         """The durations of successful syncs. Only one runs at a time, so no lock is needed."""
+        self.waited_us = 0
+        """The sum of `waiting_us` over all finished syncs."""
 
     @property
     def waiting_us(self) -> int:
@@ -125,6 +127,7 @@ class WalSync:
     def _timed(self, job: Callable[[], None]) -> None:
         begin = self._reactor.now_us()
         job()
+        self.waited_us += self.waiting_us
         self._began_us = None
         took_us = self._reactor.now_us() - begin
         self._average_us = (7 * self._average_us + took_us) // 8

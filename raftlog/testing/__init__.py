@@ -28,6 +28,7 @@ Modules and folders, in the order of reading:
 
 - `reactor` has virtual time and processes.
 - `disk` simulates a file system that can lose power; `disk_nodes` has its files and directories.
+  `throttled_disk` limits its throughput.
 - `network` carries packets, and `streams` carries TCP-like connections over the same links.
 - `simulation` runs Raft clusters from seeds, `invariants` checks them, and `shrinking` minimizes a
   failure. `__main__` is their command line.

@@ -1,0 +1,139 @@
+"""When small batches are written once, judged by bytes and virtual time."""
+
+from __future__ import annotations
+
+from itertools import groupby
+from random import Random
+
+import pytest
+
+from partitions.testing import SimCluster
+from raftlog.engine.references import DiskSample, ThroughputLimit
+from raftlog.testing.reactor import steady_disk
+from raftlog.testing.throttled_disk import DiskThrottle
+from tests.partitions.kit import batch_of
+
+US = MB = 1_000_000
+BATCH_BYTES = 16_000
+SETTING = "wal.reference.min.bytes"
+
+
+class Load:
+    """One broker, with so many batches in flight to each partition."""
+
+    def __init__(self, partitions=6, in_flight=3, setting=None, **limits):
+        cluster = self.cluster = SimCluster(1, 1, settings={SETTING: setting}, whole_trace=False)
+        broker = self.broker = cluster.brokers[1]
+        if setting is None:
+            del broker.settings[SETTING]
+        broker.settings["wal.part.bytes"] = str(16 << 20)
+        cluster.start()
+        cluster.run(cluster.client().create_topic("t", partitions, 1))
+        cluster.reactor.run_until(cluster.reactor.now_us() + US)
+        broker.slow(DiskThrottle(broker.disk, **limits))
+        self.acknowledged = self.pause_us = 0
+        for number in range(partitions * in_flight):
+            cluster.spawn(self._write(number % partitions))
+
+    async def _write(self, partition):
+        client, batch = self.cluster.client(), batch_of(bytes(BATCH_BYTES))
+        while True:
+            await client.produce("t", partition, batch)
+            self.acknowledged += BATCH_BYTES
+            await self.cluster.sleep(self.pause_us)
+
+    def run(self, seconds):
+        """Return the bytes acknowledged per second, and the bytes written for each."""
+        self.acknowledged, before = 0, self.broker.disk.written_bytes
+        self.cluster.reactor.run_until(self.cluster.reactor.now_us() + seconds * US)
+        written = self.broker.disk.written_bytes - before
+        return self.acknowledged / seconds, written / self.acknowledged
+
+
+@pytest.mark.parametrize(("partitions", "in_flight"), [(6, 3), (48, 1)])
+def test_a_throttled_disk_carries_three_quarters_of_its_rate(partitions, in_flight):
+    load = Load(partitions, in_flight, bytes_per_s=4 * MB)
+    load.run(7)
+    rate, amplification = load.run(12)
+    assert rate >= 3 * MB
+    assert amplification < 1.1
+
+
+@pytest.mark.parametrize("setting", ["0", "131072"])
+def test_the_operators_value_is_kept(setting):
+    assert Load(setting=setting, bytes_per_s=MB).run(8)[1] > 2
+
+
+@pytest.mark.parametrize("pause_us", [100_000, US], ids=["faster disk", "less load"])
+def test_references_stop_when_the_disk_is_no_longer_the_limit(pause_us):
+    load = Load(bytes_per_s=MB)
+    load.run(5)
+    assert load.run(2)[1] < 1.3
+    load.pause_us = pause_us
+    if pause_us < US:
+        load.broker.slow(steady_disk)
+    load.run(10 if pause_us == US else 3)
+    assert load.run(2)[1] > 1.8
+
+
+def test_a_disk_without_spare_iops_returns_to_its_former_rate():
+    rates = []
+    for setting in None, "131072":
+        load = Load(in_flight=2, setting=setting, syncs_per_s=10)
+        load.run(7)
+        assert bool(load.broker.broker.engine.wal.references.written_bytes) == (setting is None)
+        rates.append(load.run(8)[0])
+    assert rates[0] == pytest.approx(rates[1], rel=0.03)
+
+
+def phases(copying, referring, seconds, noise=0.0, idle_s=0):
+    """Return the seconds spent with copies, with references, with copies, and so on.
+
+    Each way is described by (MB/s, syncs per second, share of the time in syncs). The load pauses
+    for `idle_s` of every 40 seconds.
+    """
+    limit, total, states, random = ThroughputLimit(), DiskSample(0, 0, 0, 0, 0), [], Random(1)
+    for second in range(seconds):
+        limit.add(total)
+        states.append(bool(limit.files))
+        rate, syncs, busy = referring if limit.files else copying
+        if second % 40 >= 40 - idle_s:
+            rate, syncs, busy = 0, 1, 0
+        size = int(rate * MB * random.uniform(1 - noise, 1 + noise))
+        step = US, syncs, int(busy * US), 0 if limit.files else size, size
+        total = DiskSample(*map(sum, zip(total, step, strict=True)))
+    return [len(list(same)) for _, same in groupby(states)]
+
+
+@pytest.mark.parametrize(
+    "copying",
+    [(40, 50, 0.5), (35, 400, 1), (0.5, 50, 1)],
+    ids=["the CPU is the limit", "syncs of 2 ms", "slow syncs of few bytes"],
+)
+def test_references_are_not_tried(copying):
+    assert phases(copying, None, 100) == [100]
+
+
+@pytest.mark.parametrize("busy", [0.2, 1], ids=["relieved", "still saturated"])
+def test_references_that_pay_pause_only_to_renew_the_baseline(busy):
+    assert phases((10, 50, 0.9), (15, 100, busy), 1204, noise=0.25) == [2, 600, 2, 600]
+
+
+def test_failed_trials_are_short_and_ever_rarer():
+    assert phases((15, 90, 0.9), (3, 12, 1), 1507) == [2, 1, 60, 1, 240, 1, 600, 1, 600, 1]
+
+
+@pytest.mark.parametrize("referring", [(10, 50, 1), (8, 50, 1), (8, 50, 0.5)])
+def test_references_without_a_gain_are_given_up(referring):
+    found = phases((10, 50, 0.9), referring, 1000)
+    assert found[2:7:2] == [60, 240, 600]
+    assert max(found[1::2]) <= 21
+
+
+@pytest.mark.parametrize(
+    ("referring", "idle_s", "starts"),
+    [((15, 100, 1), 2, 1), ((15, 100, 1), 20, 10), ((3, 12, 1), 20, 3)],
+    ids=["short pauses", "long pauses", "no spare IOPS"],
+)
+def test_a_load_that_comes_and_goes_switches_at_most_once_per_burst(referring, idle_s, starts):
+    assert len(phases((10, 50, 0.9), referring, 400, idle_s=idle_s)[1::2]) == starts
