@@ -22,6 +22,7 @@ STORM_S: Final = 3.0
 started."""
 KIB: Final = 1024
 LINK_BYTES_PER_S: Final = (0, 0, 0, 256 * KIB, 1024 * KIB)
+DISK_BYTES_PER_S: Final = (0, 0, 0, 0, 0, 0, 1024 * KIB, 2048 * KIB)
 UNSYNCED_BYTES: Final = 200 * KIB
 
 
@@ -157,6 +158,8 @@ class Draw(NamedTuple):
     """If True, the run makes a producer retry a batch at a replica that has truncated it."""
     link_bytes_per_s: int = 0
     """The bandwidth of each link while the faults run; 0 is unlimited."""
+    disk_bytes_per_s: int = 0
+    """Unless 0, the run includes a cluster whose disks have this throughput, and are saturated."""
 
 
 def draw(seed: int) -> Draw:
@@ -213,6 +216,7 @@ def draw(seed: int) -> Draw:
         else "",
         has_late_retry=Random(f"late retry/{seed}").random() < 0.4,
         link_bytes_per_s=Random(f"links/{seed}").choice(LINK_BYTES_PER_S),
+        disk_bytes_per_s=Random(f"disks/{seed}").choice(DISK_BYTES_PER_S),
     )
 
 

@@ -19,5 +19,6 @@ the checks find.
   copies of the disks.
 - On clusters of their own: `histories` restores a cluster from snapshots and clones a broker,
   `healing` and `tight_repair` test automatic repair, and `stops` tests `can-stop`. `groups` fills
-  the disks under groups, and deletes topics under open transactions.
+  the disks under groups, and deletes topics under open transactions. `throttled_disks` cuts the
+  power while the disks' throughput is the limit.
 """

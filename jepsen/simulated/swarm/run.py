@@ -28,6 +28,7 @@ from jepsen.simulated.swarm.ledgers import Ledger
 from jepsen.simulated.swarm.queues import DrawnQueue
 from jepsen.simulated.swarm.sick_brokers import SickBrokers, SicknessDraw
 from jepsen.simulated.swarm.stops import StopScript
+from jepsen.simulated.swarm.throttled_disks import ThrottledDisks
 from jepsen.simulated.swarm.tight_repair import TightRepair
 from jepsen.simulated.swarm.watches import RedundancyWatch, check_rest
 from jepsen.workloads import WORKLOADS, judging
@@ -129,6 +130,8 @@ class SwarmRun(SimulatedRun):
             FullDisks(seed, settings).run(disks, self._findings)
         if SICK_BROKERS in self._draw.activities:
             SickBrokers(seed, settings).run(SicknessDraw.draw(random("sickness")), self._findings)
+        if self._draw.disk_bytes_per_s:
+            ThrottledDisks(seed, random("disks"), self._draw.disk_bytes_per_s).run(self._findings)
         if "deletions" in self._draw.activities:
             deletions = [DeletionDraw.draw(random(f"deletion {number}")) for number in range(4)]
             Deletions(seed, settings).run(deletions, self._findings)
