@@ -4,7 +4,7 @@ Without a part, these run in turn. goals: the table beside Apache Kafka, etcd an
 (`python -m bench.goals --help`; with ROWS, nothing else runs); start, compaction, validation, idle,
 groups, connections, sessions; members, commits, load and assignments of groups; storm, which
 starves the machine for up to four minutes; compaction-load: what compaction costs producers;
-registry (SUBJECTS); schema-checks.
+registry (SUBJECTS); schema-checks; throttled-disk: small batches on disks of 20 MB/s (needs root).
 
 These only run when they are named. counts: what brokers do for one operation, without timing
 (`python -m bench.counts --help`); produce, consume, latency, kafka and transactions: some rows of
@@ -64,6 +64,7 @@ from bench.store.syncobj import bench_syncobj
 from bench.storm import bench_storm
 from bench.table import say
 from bench.tables import bench_tables
+from bench.throttled_disk import bench_throttled_disk
 from bench.tiered.run import bench_tiered
 from bench.workers import bench_workers
 from partitions import wire
@@ -179,7 +180,13 @@ PARTS: dict[str, Callable[[BenchCluster], None]] = {
     "registry": bench_registry,
     "queues": bench_queues,
 }
-BY_DEFAULT = ["goals", "start", "compaction", *(part for part in PARTS if part != "queues")]
+BY_DEFAULT = [
+    "goals",
+    "start",
+    "compaction",
+    *(part for part in PARTS if part != "queues"),
+    "throttled-disk",
+]
 
 SIZED = {"histories": bench_histories, "cycles": bench_cycles}
 WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
@@ -204,6 +211,7 @@ WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
     "workers": bench_workers,
     "scale": bench_scale,
     "large": bench_large,
+    "throttled-disk": bench_throttled_disk,
     "tiered": bench_tiered,
     "tls": bench_tls,
     "acls": bench_permissions,

@@ -80,8 +80,13 @@ def run_java(
 
 def _java(turn: Turn, topic: str) -> Figures:
     records = round(JAVA_PER_SECOND * turn.seconds)
+    return {"per_second": java_records_per_second(turn.system.address, topic, records)}
+
+
+def java_records_per_second(bootstrap: str, topic: str, records: int) -> float:
+    """Return the rate at which Java's producer sends `records`, after as many to warm up."""
     options = {
-        "--bootstrap-server": turn.system.address,
+        "--bootstrap-server": bootstrap,
         "--topic": topic,
         "--record-size": LARGE,
         "--throughput": -1,
@@ -92,7 +97,7 @@ def _java(turn: Turn, topic: str) -> Figures:
     found = _JAVA_RESULT.search(done.stdout)
     if done.returncode or found is None or int(found[1]) != records:
         raise SystemExit(f"Java's producer has failed: {(done.stdout + done.stderr)[-2000:]}")
-    return {"per_second": float(found[2])}
+    return float(found[2])
 
 
 def _run(program: list[str], options: Mapping[str, object]) -> subprocess.CompletedProcess[str]:

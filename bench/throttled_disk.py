@@ -1,0 +1,43 @@
+"""How much of a disk's throughput Java's producer gets with its defaults. Needs root."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from contextlib import ExitStack
+from pathlib import Path
+
+from bench.cluster import running
+from bench.goals.brokers import LARGE
+from bench.goals.tools import java_records_per_second
+from bench.large.slow_disk import limited
+from bench.table import say
+from jepsen.clients.client import Unsuitable
+
+BYTES_PER_SECOND = 20_000_000
+RECORDS = 180_000
+"""A trial counts so many records, after as many that it does not count."""
+SIDES = {"default": {}, "fixed_threshold": {"QUORATE_WAL_REFERENCE_MIN_BYTES": "131072"}}
+
+
+def bench_throttled_disk() -> None:
+    """Print the share of the disks' rate, as brokers choose and with a fixed threshold."""
+    try:
+        for partitions in (6, 48):
+            shares = {side: _share(partitions, settings) for side, settings in SIDES.items()}
+            say(f"share of {BYTES_PER_SECOND / 1e6:g} MB/s", partitions=partitions, **shares)
+    except Unsuitable as error:
+        say("throttled-disk", not_measured=error)
+
+
+def _share(partitions: int, settings: dict[str, str]) -> float:
+    with ExitStack() as stack:
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="quorate-bench-")))
+        cluster = stack.enter_context(running(directory, environment=os.environ | settings))
+        cluster.create_topic("throttled", partitions)
+        try:
+            stack.enter_context(limited(directory, cluster.pids, "write", BYTES_PER_SECOND))
+        except OSError as error:
+            raise Unsuitable(f"cannot throttle the disk with cgroups: {error}") from error
+        per_second = java_records_per_second(cluster.bootstrap, "throttled", RECORDS)
+    return per_second * LARGE / BYTES_PER_SECOND
