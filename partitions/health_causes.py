@@ -40,6 +40,7 @@ class HealthCause(Enum):
     SHARE_GROUP_FULL = "share_group_full"
     DISK_FILLING = "disk_filling"
     TWO_REPLICAS = "two_replicas"
+    COMPACTION_FAILS = "compaction_fails"
 
 
 OUTAGES = frozenset({HealthCause.WRITES_REFUSED, HealthCause.NO_GROUPS})

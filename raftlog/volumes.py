@@ -34,6 +34,11 @@ class Volume(NamedTuple):
         reserve = min(max(share, RESERVED_INODES_MIN), RESERVED_INODES_MAX)
         return reserve if self.total_inodes else 0
 
+    @property
+    def lacks_inodes(self) -> bool:
+        """Whether only the last inodes are left, which are for writes that cannot be refused."""
+        return self.free_inodes < self.reserved_inodes // 4
+
 
 def _measurer(fs: FileSystem) -> Callable[[str], Volume] | None:
     """Return the optional method `volume` of `fs`, or None. A FileSystem needs it only if it may
@@ -49,14 +54,9 @@ def volume_of(fs: FileSystem, path: str) -> Volume:
 
 
 def usable_bytes(fs: FileSystem, path: str) -> int:
-    """Return the free bytes for new files in `path`, or 0 if its file system has almost run out of
-    inodes.
-
-    That is the case once less than a quarter of `Volume.reserved_inodes` is free. The last inodes
-    are kept for writes that cannot be refused.
-    """
+    """Return the free bytes for new files in `path`, or 0 if its file system lacks inodes."""
     volume = volume_of(fs, path)
-    return volume.free_bytes if volume.free_inodes >= volume.reserved_inodes // 4 else 0
+    return 0 if volume.lacks_inodes else volume.free_bytes
 
 
 def one_per_volume(fs: FileSystem, paths: Callable[[], Iterable[str]]) -> list[str]:

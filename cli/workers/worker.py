@@ -12,6 +12,8 @@ from cli.workers.notifications import WorkerWatchdog
 from metadata.settings.addresses import Endpoint, parse_address
 from metadata.settings.loading import BrokerSettings
 from metadata.settings.workers import worker_settings
+from partitions.server.host.machine_limits import memory_limit
+from partitions.storage.compaction.memory import BUFFER_SETTING, key_map_bytes_max
 from partitions.tools.errors import PreconditionFailed
 from raftlog.disk.properties import FILE_NAME, DirectoryLock
 from raftlog.errors import Misconfigured
@@ -52,9 +54,10 @@ def make_workers(settings: BrokerSettings, options: Sequence[str]) -> tuple[Brok
 
     Raises Failed if a broker's data directory is unformatted or in use.
     """
+    shared = _compaction_share(settings) | _flags(settings)
     workers = tuple(
         [
-            BrokerWorker(_flags(settings) | worker_settings(settings.values, number), options)
+            BrokerWorker(shared | worker_settings(settings.values, number), options)
             for number in range(settings.integer("broker.workers"))
         ]
     )
@@ -72,6 +75,14 @@ def make_workers(settings: BrokerSettings, options: Sequence[str]) -> tuple[Brok
         except (Misconfigured, OSError) as error:
             raise PreconditionFailed(f"broker {each.node}: {error}") from error
     return workers
+
+
+def _compaction_share(settings: BrokerSettings) -> dict[str, str]:
+    """Return each worker's buffer for compaction, if their common memory limit lowers it."""
+    share = key_map_bytes_max(memory_limit().size // settings.integer("broker.workers"))
+    if BUFFER_SETTING in settings.static or share >= settings.integer(BUFFER_SETTING):
+        return {}
+    return {BUFFER_SETTING: str(share)}
 
 
 def _flags(settings: BrokerSettings) -> dict[str, str]:

@@ -458,7 +458,8 @@ LIMITS: tuple[ConfigDef, ...] = (
         Values(ConfigType.LONG, "134217728", Lenient(Whole(1024 * 1024, INT64), Whole(1, INT64))),
         "Memory for the keys of all partitions that are compacted at the same time. A key takes "
         "about 200 bytes. A partition with more new keys is compacted in several passes. A value "
-        "below 1 MiB counts as 1 MiB.",
+        "below 1 MiB counts as 1 MiB. Unless this is set, it is at most a quarter of the broker's "
+        "memory limit.",
         dynamic=True,
     ),
     ConfigDef(

@@ -54,6 +54,7 @@ from partitions.health_causes import HealthWarning
 from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.ops import outages
 from partitions.ops.clocks import ClockWatch
+from partitions.ops.compaction import of_compactions
 from partitions.ops.health import CertificateExpiry
 from partitions.ops.high_watermarks import HighWatermarks
 from partitions.ops.warnings import (
@@ -151,6 +152,8 @@ class BrokerHost:
     budget_bytes: int = sys.maxsize
     """Unsent responses may use at most this much memory, and waiting Fetch requests as much
     again."""
+    memory_bytes: int = sys.maxsize
+    """The memory limit of the broker together with its compaction processes."""
     run_syncs: RunAll = in_order
     """Runs the syncs of the write-ahead log and of the segments that it refers to, in parallel if
     it can."""
@@ -270,6 +273,7 @@ class Broker:
             reactor=reactor,
             fs=fs,
             compactor=host.compactor,
+            memory_bytes=host.memory_bytes,
             manager=manager,
             objects=self.objects,
             control=control,
@@ -509,6 +513,7 @@ class Broker:
             *of_draining(node, self.draining.reasons, self._monitor.decision.wait_us),
             *of_disk(node, hangs=hangs, is_behind=self.engine.write_back.is_held_back),
             *self._filling(),
+            *of_compactions(node, self.upkeep.compactions, self.manager.replicas),
             *(of_two_replicas(self.metadata.image) if self.control.is_controller() else ()),
             *of_moves(self.control.reconciler.stuck(), self.control.reconciler.incomplete()),
             *of_idle_delays(
@@ -540,13 +545,13 @@ class Broker:
 
     def _outages(self) -> list[HealthWarning]:
         image, replicas = self.metadata.image, self.manager.replicas.values()
-        backlog, is_low = self.engine.write_back.backlog, self.manager.disk_nearly_full
+        backlog, shortage = self.engine.write_back.backlog, self.manager.disk.shortage
         is_blocked = backlog.is_full or (backlog.is_stuck and backlog.is_behind)
         spares_groups = not (is_blocked or self.manager.disk.stops_coordinators)
         refusing = (x for x in replicas if not (spares_groups and x.topic in INTERNAL_TOPICS))
         stuck = [group.id for group in self._appends.blocked()]
         return [
-            *outages.of_storage(self.me.node, refusing, is_low=is_low, is_blocked=is_blocked),
+            *outages.of_storage(self.me.node, refusing, shortage=shortage, is_blocked=is_blocked),
             *outages.of_blocked(self.me.node, stuck, self.manager.replicas),
             *outages.of_minimums(replicas, self._isr),
             *(outages.of_coordinators(image, self.live.integer) if self.registered else ()),

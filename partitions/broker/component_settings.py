@@ -11,6 +11,7 @@ from partitions.replicas.catch_up import CatchUpSettings
 from partitions.replicas.compaction import CompactionSettings
 from partitions.replicas.manager import ReplicaSettings
 from partitions.security.quotas import QuotaWindows
+from partitions.storage.compaction import memory
 from partitions.storage.readers.pool import THREADS_MAX, ReadLimits
 from partitions.storage.remote.reader import RemoteLimits
 from raftlog.core import Timing
@@ -70,11 +71,21 @@ def replica_settings(settings: BrokerSettings, live: LiveSettings) -> ReplicaSet
     )
 
 
-def compaction_settings(settings: BrokerSettings, live: LiveSettings) -> CompactionSettings:
-    """Return the settings of log compaction, with the current values of dynamic settings."""
+def compaction_settings(
+    settings: BrokerSettings, live: LiveSettings, memory_bytes: int
+) -> CompactionSettings:
+    """Return the settings of log compaction, with the current values of dynamic settings.
+
+    They are lowered to fit into the limit `memory_bytes`, unless the operator has set the buffer.
+    """
+    jobs = live.integer("log.cleaner.threads") if settings.switch("log.cleaner.enable") else 0
+    key_map_bytes = live.integer(memory.BUFFER_SETTING)
+    if not any(memory.BUFFER_SETTING in layer for layer in live.layers()):
+        jobs = min(jobs, memory.processes_max(memory_bytes))
+        key_map_bytes = min(key_map_bytes, memory.key_map_bytes_max(memory_bytes))
     return CompactionSettings(
-        live.integer("log.cleaner.threads") if settings.switch("log.cleaner.enable") else 0,
-        live.integer("log.cleaner.dedupe.buffer.size"),
+        jobs,
+        key_map_bytes,
         live.decimal("log.cleaner.io.max.bytes.per.second"),
         replica_settings(settings, live).free_bytes_min,
     )

@@ -116,13 +116,14 @@ class LogUpkeep:
         reactor: Reactor,
         fs: FileSystem,
         compactor: Compactor,
+        memory_bytes: int,
         manager: ReplicaManager,
         objects: ClusterObjectStore,
         control: ControlPlane,
         image: Callable[[], MetadataImage],
     ) -> None:
         self._manager = manager
-        self._compaction_settings = partial(compaction_settings, settings, live)
+        self._compaction_settings = partial(compaction_settings, settings, live, memory_bytes)
         self.compactions = Compactions(reactor, compactor, manager, self._compaction_settings())
         self.tables = TableUpkeep(reactor, manager)
         self.scrub = BrokerScrub(reactor, fs, live, manager)

@@ -63,4 +63,5 @@ def facts_of(broker: Broker) -> ReadinessFacts:
         tuple([each.value for each in broker.draining.reasons if each not in STAYS_READY]),
         broker.manager.disk_nearly_full,
         broker.watchdog.is_stuck,
+        broker.manager.disk.shortage,
     )

@@ -1,10 +1,11 @@
-"""The metrics of log compaction."""
+"""The metrics and the health warning of log compaction."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Container
 from typing import NamedTuple
 
+from partitions.health_causes import HealthCause, HealthWarning, of_partitions
 from partitions.ops.section import MetricSection
 from partitions.replicas.compaction import CompactedPartition, Compactions, CompactionStatistics
 from raftlog.metrics.exposition import MetricRows, Row, Value
@@ -37,6 +38,22 @@ def rows(compactions: Compactions, running: Container[int]) -> list[MetricRows]:
         (_labels(each), each.completed_ms / 1e3) for each in known[:PARTITIONS_MAX]
     ]
     return COMPACTION.read(_Seen(compactions.statistics, known, failed, completed))
+
+
+def of_compactions(
+    node: int, compactions: Compactions, running: Container[int]
+) -> list[HealthWarning]:
+    """Warn about the partitions whose last compaction failed.
+
+    The reasons are left out, because their paths name topics that the user may not describe.
+    """
+    failed = [
+        (each.replica.topic, each.replica.partition)
+        for group, each in compactions.partitions.items()
+        if each.failure and group in running
+    ]
+    text = f"compaction fails on broker {node} (`quorate topic compact TOPIC` says why)"
+    return [of_partitions(HealthCause.COMPACTION_FAILS, text, failed)] if failed else []
 
 
 def _by_partition(value: Callable[[CompactedPartition], Value]) -> Callable[[_Seen], list[Row]]:

@@ -23,6 +23,8 @@ class ReadinessFacts(NamedTuple):
     engine_stuck: bool
     """True if the Raft engine makes no progress although the event loop runs. The process is then
     about to exit."""
+    disk_shortage: str = "log.dirs.free.bytes.min"
+    """The limit that a nearly full disk has reached."""
 
 
 class CertificateExpiry(NamedTuple):
@@ -74,7 +76,7 @@ def readiness(facts: ReadinessFacts) -> Readiness:
     if facts.postponed:
         reasons.append(f"{facts.postponed} new replicas wait for disk space; see the broker's log")
     if facts.disk_nearly_full:
-        reasons.append("the disk of log.dirs is nearly full (log.dirs.free.bytes.min)")
+        reasons.append(f"the disk of log.dirs is nearly full ({facts.disk_shortage})")
     return Readiness(tuple(reasons))
 
 

@@ -32,17 +32,17 @@ _COORDINATORS = (
 
 
 def of_storage(
-    node: int, replicas: Iterable[PartitionReplica], *, is_low: bool, is_blocked: bool
+    node: int, replicas: Iterable[PartitionReplica], *, shortage: str, is_blocked: bool
 ) -> Iterator[HealthWarning]:
-    """Yield warnings if the disk is nearly full (`is_low`) or its writes are stuck (`is_blocked`).
+    """Yield warnings if the disk is nearly full (`DiskGuard.shortage`) or its writes are stuck.
 
     Such a broker gives up its leaderships, so clients only notice the partitions that no other
     broker can take over.
     """
-    if is_low:
-        text = f"broker {node}: its disk is nearly full (log.dirs.free.bytes.min)"
+    if shortage:
+        text = f"broker {node}: its disk is nearly full ({shortage})"
         yield HealthWarning(HealthCause.DISK_FULL, text)
-    led = [each for each in replicas if each.is_leader] if is_low or is_blocked else []
+    led = [each for each in replicas if each.is_leader] if shortage or is_blocked else []
     if internal := [each for each in led if each.topic in INTERNAL_TOPICS]:
         text = f"groups and transactions have stopped on broker {node} because of its disk"
         yield of_partitions(HealthCause.WRITES_REFUSED, text, _topic_partitions(internal))

@@ -181,6 +181,13 @@ class DiskGuard:
         floor = max(self._free_bytes_min * 3 // 8, self.start_bytes)
         return self._allows(size, floor + size, _INTERNAL)
 
+    @property
+    def shortage(self) -> str:
+        """The limit that a `low` disk has reached, for messages; empty for any other disk."""
+        if not self.low:
+            return ""
+        return "log.dirs.free.bytes.min" if self.is_tight else "too few free inodes: see `df -i`"
+
     def _nearly_full(self) -> str:
         if not self._inodes.admits_write(_CLIENTS + 1 / _CLEARLY_MORE):
             return (

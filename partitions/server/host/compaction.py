@@ -11,8 +11,9 @@ from functools import partial
 import trio
 
 from partitions.storage.compaction.job import CompactionFailure, CompactionJob, CompactionResult
+from partitions.storage.compaction.memory import NO_MEMORY
 from partitions.storage.compaction.messages import MESSAGE_BYTES_MAX, decode_result, encode_job
-from partitions.storage.compaction.process import NO_FSYNC, NO_MEMORY
+from partitions.storage.compaction.process import NO_FSYNC
 from raftlog import launcher
 from raftlog.boundary import Boundary
 from raftlog.errors import PeerFault

@@ -262,6 +262,7 @@ class _Process:
             file_limits=self._files,
             capacity=Capacity(self._memory.replicas, self._memory.name),
             budget_bytes=self._memory.budget_bytes,
+            memory_bytes=self._memory.size,
             run_syncs=ParallelJobs(PARALLEL_SYNCS, "storage-sync").run_all,
             run_checkpoints=ParallelJobs(checkpoint_threads(PARALLEL_SYNCS), "checkpoint").run_all,
         )

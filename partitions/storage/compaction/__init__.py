@@ -10,6 +10,7 @@ The log knows the files, and a child process does the work. Start reading at `pa
 
     shared   job, messages    what the log asks of the process, and the result
              names, index     the names and the index of compacted files
+             memory           what fits into the broker's memory limit
     log      part, files      the compacted files of one log, and reads from them
              adoption         what can be compacted, and whether a result still fits
              stream           sends the files to a follower, where `receiving` writes them

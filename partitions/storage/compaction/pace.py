@@ -6,7 +6,7 @@ import errno
 from collections.abc import Callable
 
 from raftlog.seams import FileSystem
-from raftlog.volumes import usable_bytes
+from raftlog.volumes import usable_bytes, volume_of
 
 
 class CompactionPace:
@@ -38,6 +38,8 @@ class CompactionPace:
         """Sleep before a write of `size` bytes. Raises OSError if it would leave too little free
         space."""
         if usable_bytes(self._fs, self._path) < self._free_bytes_min + size:
+            if volume_of(self._fs, self._path).lacks_inodes:
+                raise OSError(errno.ENOSPC, "too few free inodes for the new files: see `df -i`")
             raise OSError(
                 errno.ENOSPC,
                 "too little disk space for the new files: less than log.dirs.free.bytes.min would "

@@ -19,6 +19,7 @@ from queue import SimpleQueue
 
 from partitions.storage.compaction.compact import attempt
 from partitions.storage.compaction.job import CompactionFailure, CompactionJob
+from partitions.storage.compaction.memory import NO_MEMORY
 from partitions.storage.compaction.messages import (
     MESSAGE_BYTES_MAX,
     decode_job,
@@ -29,7 +30,6 @@ from raftlog.disk.fs import OsFileSystem
 from raftlog.framing import PREFIX_BYTES, frame_bytes
 
 NO_FSYNC = "--no-fsync"
-NO_MEMORY = "for lack of memory: raise the memory limit, or lower log.cleaner.dedupe.buffer.size"
 LOWEST_PRIORITY = 19
 """The nice value, which also gives the lowest disk priority above the idle class. Idle would be too
 low: the write-ahead log's syncs may have to wait for writes of this process."""

@@ -9,11 +9,17 @@ import pytest
 from cli.servers.console import advice
 from cli.servers.console.health import Health
 from jepsen.simulated.mistakes import until
+from partitions.broker.operations import facts_of
 from partitions.client import ClientError, TopicPartition, offsets
+from partitions.ops.health import readiness
 from partitions.ops.outages import of_listeners
+from partitions.records import Record, build_batch
+from partitions.storage.compaction.job import CompactionFailure
 from partitions.testing import SimCluster
 from partitions.testing.network import US
 from partitions.tools.admin.health import summarize, verdict
+from raftlog.testing.disk import VirtualDisk
+from raftlog.volumes import Volume
 from tests.partitions.storage.kit import batch
 from tests.partitions.tools.admin.test_health import AT, WELL, asked, topic
 from tests.partitions.tools.admin.test_redundancy import document
@@ -148,3 +154,33 @@ def test_an_election_is_no_outage_and_a_lost_majority_is(quorate, simulated, nod
     assert health(quorate)[0] == "degraded"
     simulated.brokers[node % 3 + 1].kill()
     assert health(quorate)[0] == "unavailable"
+
+
+def test_health_and_readiness_name_inodes(quorate, simulated, monkeypatch):
+    without_inodes = Volume(1 << 40, 1 << 39, 500, 20)
+    monkeypatch.setattr(VirtualDisk, "volume", lambda *_: without_inodes, raising=False)
+    wait(simulated, 3 * US)
+    for text in (health(quorate)[1], str(readiness(facts_of(simulated.brokers[1].broker)))):
+        assert "too few free inodes" in text and "free.bytes.min" not in text
+
+
+def test_health_warns_until_a_compaction_succeeds(quorate, simulated, monkeypatch):
+    def fail(job, done):
+        compactions._reactor.call_soon(lambda: done(CompactionFailure("no memory", False)))
+
+    def warns():
+        wait(simulated, 35 * US)
+        return "compaction fails on broker 1" in str(document(quorate, "cluster health")[1])
+
+    compactions, client = simulated.brokers[1].broker.upkeep.compactions, simulated.client()
+    monkeypatch.setattr("partitions.replicas.compaction.RETRY_US", US)
+    keyed = build_batch(
+        [Record(key=b"k", value=b"v")], base_timestamp=compactions._reactor.wall_ms()
+    )
+    settings = {"cleanup.policy": "compact", "segment.ms": "1000"}
+    simulated.run(client.create_topic("t", 1, 3, settings))
+    with monkeypatch.context() as patch:
+        patch.setattr(compactions._compactor, "start", fail)
+        simulated.run(client.produce("t", 0, bytes(keyed)))
+        assert warns()
+    assert not warns()
