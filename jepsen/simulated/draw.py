@@ -92,6 +92,8 @@ needs. They are chosen with a separate random generator, so they do not affect a
 choices."""
 SICK_BROKERS: Final = "sick-brokers"
 """The activity that starves brokers, or drops their large packets, in a cluster of its own."""
+SLOW_CLIENTS: Final = "slow-clients"
+"""The activity that runs a fast producer beside a crowd of slow ones, on a broker of its own."""
 GROUP_STORIES: Final = ("full-disks", "deletions")
 """Activities that test groups on full disks, and deletions under open transactions."""
 DEAD_LETTER_TOPICS: Final[Mapping[str, dict[str, str]]] = {
@@ -197,6 +199,8 @@ def draw(seed: int) -> Draw:
     activities += tuple(name for name in GROUP_STORIES if for_groups.random() < 0.25)
     if Random(f"{NAME}/{seed}/sickness").random() < 0.2:
         activities += (SICK_BROKERS,)
+    if Random(f"{NAME}/{seed}/crowd").random() < 0.2:
+        activities += (SLOW_CLIENTS,)
     return Draw(
         workload=random.choice(MAIN_WORKLOADS),
         sides=some(SIDE_WORKLOADS, 0.2),

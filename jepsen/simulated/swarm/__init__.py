@@ -21,4 +21,5 @@ the checks find.
   `healing` and `tight_repair` test automatic repair, and `stops` tests `can-stop`. `groups` fills
   the disks under groups, and deletes topics under open transactions. `throttled_disks` cuts the
   power while the disks' throughput is the limit.
+  `slow_clients` runs a fast producer beside a crowd of slow ones.
 """

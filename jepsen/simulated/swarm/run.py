@@ -14,7 +14,14 @@ from jepsen.checkers.verdict import Verdict, merged
 from jepsen.simulated import background_tasks, delays, operator, store, tiering
 from jepsen.simulated.client import TOPIC
 from jepsen.simulated.context import CLIENT_POOLS, ClientPool, SimulatedContext
-from jepsen.simulated.draw import FEATURES, SICK_BROKERS, STORM_S, UNSYNCED_BYTES, Draw
+from jepsen.simulated.draw import (
+    FEATURES,
+    SICK_BROKERS,
+    SLOW_CLIENTS,
+    STORM_S,
+    UNSYNCED_BYTES,
+    Draw,
+)
 from jepsen.simulated.plan import SimulationPlan
 from jepsen.simulated.run import LIMIT_US, REPLICAS, SimulatedRun
 from jepsen.simulated.swarm import commands, lone_faults, recovering, retries, staging, stop_hooks
@@ -27,6 +34,7 @@ from jepsen.simulated.swarm.histories import CloneScript, RestoreDraw, RestoreSc
 from jepsen.simulated.swarm.ledgers import Ledger
 from jepsen.simulated.swarm.queues import DrawnQueue
 from jepsen.simulated.swarm.sick_brokers import SickBrokers, SicknessDraw
+from jepsen.simulated.swarm.slow_clients import CrowdDraw, SlowClients
 from jepsen.simulated.swarm.stops import StopScript
 from jepsen.simulated.swarm.throttled_disks import ThrottledDisks
 from jepsen.simulated.swarm.tight_repair import TightRepair
@@ -132,6 +140,8 @@ class SwarmRun(SimulatedRun):
             SickBrokers(seed, settings).run(SicknessDraw.draw(random("sickness")), self._findings)
         if self._draw.disk_bytes_per_s:
             ThrottledDisks(seed, random("disks"), self._draw.disk_bytes_per_s).run(self._findings)
+        if SLOW_CLIENTS in self._draw.activities:
+            SlowClients(seed, CrowdDraw.draw(random("crowd"))).run(self._findings)
         if "deletions" in self._draw.activities:
             deletions = [DeletionDraw.draw(random(f"deletion {number}")) for number in range(4)]
             Deletions(seed, settings).run(deletions, self._findings)

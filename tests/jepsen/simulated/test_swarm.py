@@ -72,6 +72,7 @@ def test_every_workload_fault_and_pair_of_features_is_drawn():
         *tables.HISTORIES,
         *tables.GROUP_STORIES,
         tables.SICK_BROKERS,
+        tables.SLOW_CLIENTS,
     }
     assert sum(each.has_late_retry for each in draws) > len(draws) / 3
     pairs = {(a, b) for each in draws for own in each.ledgers for a in own for b in own}
