@@ -4,7 +4,8 @@ Without a part, these run in turn. goals: the table beside Apache Kafka, etcd an
 (`python -m bench.goals --help`; with ROWS, nothing else runs); start, compaction, validation, idle,
 groups, connections, sessions; members, commits, load and assignments of groups; storm, which
 starves the machine for up to four minutes; compaction-load: what compaction costs producers;
-registry (SUBJECTS); schema-checks; throttled-disk: small batches on disks of 20 MB/s (needs root).
+registry (SUBJECTS); schema-checks; throttled-disk: small batches on disks of 20 MB/s (needs root);
+slow-clients: a near producer beside slow uploads, with Apache Kafka too.
 
 These only run when they are named. counts: what brokers do for one operation, without timing
 (`python -m bench.counts --help`); produce, consume, latency, kafka and transactions: some rows of
@@ -57,6 +58,7 @@ from bench.rounds import Figures, in_turn
 from bench.scale import bench_scale
 from bench.security.permissions import bench_permissions
 from bench.security.tls import bench_tls
+from bench.slow_clients import bench_slow_clients
 from bench.start import bench_start
 from bench.store.memory import bench_store_memory
 from bench.store.meta import bench_meta
@@ -184,6 +186,7 @@ BY_DEFAULT = [
     "goals",
     "start",
     "compaction",
+    "slow-clients",
     *(part for part in PARTS if part != "queues"),
     "throttled-disk",
 ]
@@ -197,6 +200,7 @@ WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
     "kafka": partial(bench_goals, "produce-100", "produce-1k", "consume-1k", "latency"),
     "transactions": partial(bench_goals, "transactions", "transaction"),
     "faults": bench_faults,
+    "slow-clients": bench_slow_clients,
     "counts": bench_counts,
     "start": bench_start,
     "compaction": bench_compaction,
