@@ -39,6 +39,7 @@ class HealthCause(Enum):
     DELAY_TOPIC_STUCK = "waiting_room_stuck"
     SHARE_GROUP_FULL = "share_group_full"
     DISK_FILLING = "disk_filling"
+    REQUEST_MEMORY = "requests_wait_for_memory"
     TWO_REPLICAS = "two_replicas"
     COMPACTION_FAILS = "compaction_fails"
 

@@ -70,6 +70,7 @@ from partitions.ops.warnings import (
     of_lost_appends,
     of_moves,
     of_refusals,
+    of_request_memory,
     of_share_groups,
     of_space,
     of_two_replicas,
@@ -302,6 +303,8 @@ class Broker:
         self.certificates: Callable[[], list[CertificateExpiry]] = list
         """The process that runs the broker sets this to a function that returns when the
         certificates of the broker's TLS ports expire."""
+        self.memory_wait_us: Callable[[int], int] = lambda now_us: 0
+        """The process sets this to `RequestBudget.longest_wait_us`."""
         self._make_watches(host.transport)
         self._set_hooks()
         self._recover(fs, properties, recovered)
@@ -521,6 +524,7 @@ class Broker:
                     self.services.for_data.image(), int(now_s * 1000)
                 )
             ),
+            *of_request_memory(node, self.memory_wait_us(self.engine.reactor.now_us())),
             *of_certificates(node, self.certificates(), now_s),
             *self._clocks.warnings(),
             *of_addresses(node, self.peers.outdated()),

@@ -27,6 +27,8 @@ DELAY_TOPICS_MAX = 20
 """A broker reports at most this many health warnings of each kind about delay topics, which hold
 records until they are due and then deliver them to another topic."""
 SHARE_GROUPS_MAX = 20
+MEMORY_WAIT_US = 10_000_000
+"""A third of the clients' default `request.timeout.ms`."""
 
 
 def of_idle_delays(topics: Iterable[str]) -> Iterator[HealthWarning]:
@@ -64,6 +66,17 @@ def of_certificates(
     for (what, when), names in listeners.items():
         text = f"broker {node}: {what} of {', '.join(names)} {when}; replace its file"
         yield HealthWarning(HealthCause.CERTIFICATE, text)
+
+
+def of_request_memory(node: int, longest_wait_us: int) -> Iterator[HealthWarning]:
+    """Warn if a request has waited long for the memory into which it can be read."""
+    if longest_wait_us >= MEMORY_WAIT_US:
+        yield HealthWarning(
+            HealthCause.REQUEST_MEMORY,
+            f"broker {node}: clients have waited for over {MEMORY_WAIT_US // 1_000_000} s for "
+            "memory for their requests; raise queued.max.request.bytes, and the broker's memory "
+            "limit to 16 times that, or let slow clients send smaller requests",
+        )
 
 
 def of_addresses(node: int, former: Mapping[int, str]) -> Iterator[HealthWarning]:

@@ -288,6 +288,7 @@ class SimBroker:
         broker = self.broker = Broker(settings, properties, host)
         self._stalls = StallDetector(process, self._request_budget, broker.sessions.response_budget)
         self.linked: list[LinkedConnection] = []
+        broker.memory_wait_us = self._request_budget.longest_wait_us
         mesh.events = broker
         broker.engine.on_bad_message = self._bad_message
         self.on_start(self)

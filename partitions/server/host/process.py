@@ -186,6 +186,7 @@ class _Process:
         broker = self._make_broker(self._addresses(sockets), reactor, mesh, compactor)
         _note_peer_protection(settings, self._fs)
         limits, request_budget = self._request_limits()
+        broker.memory_wait_us = request_budget.longest_wait_us
         descriptors, boundary = self._descriptors, broker.engine.boundary
         connections = ServerConnections(
             broker.engine.reactor, _connection_limits(broker, descriptors)

@@ -84,6 +84,13 @@ def test_requests_that_pile_up_in_a_proxy_do_not_fill_the_fast_share():
         assert write_us(cluster, newcomer, 1_000_000) < QUICK_US
 
 
+@pytest.mark.parametrize(("devices", "warns"), [(5, False), (30, True)])
+def test_health_names_the_setting_while_clients_wait_long(devices, warns):
+    story, _ = run(CrowdDraw(devices, DEVICE, budget_bytes=16 * MIB))
+    warnings = story.cluster.brokers[1].broker.warnings()
+    assert any("queued.max.request.bytes" in each.text for each in warnings) == warns
+
+
 def test_a_mutant_that_only_reserves_whole_requests_is_caught(monkeypatch):
     monkeypatch.setattr(RequestBudget, "extend", lambda *_: None)
     assert "starved-client" in run(CrowdDraw(100, DEVICE))[1]
