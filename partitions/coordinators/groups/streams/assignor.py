@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
+from functools import cache
 from heapq import heapify, heappop, heappush
 from typing import NamedTuple, TypeAlias
 
@@ -55,7 +56,7 @@ def assign_sticky(
     processes = _Distribution({name: len(ids) for name, ids in members.items()}, process_candidates)
     processes.assign(tasks, copies, stateful)
 
-    result = {}
+    result, in_role = {}, cache(SubtopologyRole)
     for process_id, roles in processes.roles.items():
         threads = _Distribution(
             dict.fromkeys(members[process_id], 1), member_candidates[process_id]
@@ -67,7 +68,7 @@ def assign_sticky(
         )
         for member_id, own in threads.roles.items():
             result[member_id] = frozenset(
-                [(SubtopologyRole(role, name), number) for (name, number), role in own.items()]
+                [(in_role(role, name), number) for (name, number), role in own.items()]
             )
     return result
 
@@ -78,10 +79,11 @@ def _candidates(workers: Sequence[StreamsWorker]) -> tuple[_Candidates, dict[str
     members: dict[str, _Candidates] = defaultdict(dict)
     for rank in TaskRole:
         for worker in workers:
+            only_this = {worker.member_id: int(rank)}
             for (role, name), number in worker.tasks:
                 if role is rank:
                     processes[name, number].setdefault(worker.process_id, rank)
-                    members[worker.process_id][name, number] = {worker.member_id: rank}
+                    members[worker.process_id][name, number] = only_this
     reports = [
         (offset, task, worker.process_id)
         for worker in workers
@@ -93,28 +95,31 @@ def _candidates(workers: Sequence[StreamsWorker]) -> tuple[_Candidates, dict[str
 
 
 class _Fair:
-    """The owners' fair shares of `total` tasks, and how many each has so far.
+    """How far each owner is above its fair share of `total` tasks, or below it.
 
     A share is a fraction. Owners round it up for as long as that leaves every other one its share
-    rounded down.
+    rounded down. No share exceeds its owner's limit: a process that runs most tasks can have
+    standbys only of the few others.
     """
 
-    def __init__(self, total: int, weights: Mapping[str, int]) -> None:
-        all_weights = sum(weights.values())
-        self._shares = {owner: total * weight / all_weights for owner, weight in weights.items()}
-        self._spare = total - sum(map(int, self._shares.values()))
-        self.counts = dict.fromkeys(weights, 0)
-
-    def excess(self, owner: str) -> float:
-        return self.counts[owner] - self._shares[owner]
+    def __init__(self, total: int, weights: Mapping[str, int], limits: Mapping[str, int]) -> None:
+        rest, all_weights = total, sum(weights.values())
+        self._spare = total
+        self.excess: dict[str, float] = {}
+        for owner in sorted(weights, key=lambda owner: limits[owner] / weights[owner]):
+            share = min(limits[owner], rest * weights[owner] / all_weights)
+            if share == limits[owner]:
+                rest, all_weights = rest - limits[owner], all_weights - weights[owner]
+            self.excess[owner] = -share
+            self._spare -= int(share)
 
     def may_take(self, owner: str) -> bool:
-        excess = self.excess(owner)
+        excess = self.excess[owner]
         return excess <= -1 or (excess < 0 and self._spare > 0)
 
     def add(self, owner: str) -> None:
-        self.counts[owner] += 1
-        if self.excess(owner) > 0:
+        self.excess[owner] += 1
+        if self.excess[owner] > 0:
             self._spare -= 1
 
 
@@ -132,19 +137,26 @@ class _Distribution:
         """Fill in `roles`. `standby` lists a task once for each of its copies."""
         self._place([task for task in active if task[0] in stateful], TaskRole.ACTIVE)
         self._place([task for task in active if task[0] not in stateful], TaskRole.ACTIVE)
-        self._even_out_standbys(self._place(standby, TaskRole.STANDBY))
+        self._place(standby, TaskRole.STANDBY)
 
-    def _place(self, tasks: list[TaskId], role: TaskRole) -> _Fair:
+    def _place(self, tasks: list[TaskId], role: TaskRole) -> None:
+        if not tasks or len(self.roles) == 1:
+            for own in self.roles.values():
+                own.update(dict.fromkeys(tasks, role))
+            return
+        missing = Counter(tasks)
         earlier = [owner for owner, own in self.roles.items() for r in own.values() if r is role]
-        fair = _Fair(len(earlier) + len(tasks), self._weights)
+        most = len(earlier) + len(missing)
+        limits = {owner: most - len(missing.keys() & own) for owner, own in self.roles.items()}
+        fair = _Fair(len(earlier) + len(tasks), self._weights, limits)
         for owner in earlier:
             fair.add(owner)
-        self._spread(self._keep(tasks, role, fair), role, fair)
-        return fair
+        self._spread(self._keep(missing, role, fair), role, fair)
+        if role is TaskRole.STANDBY:
+            self._even_out_standbys(fair)
 
-    def _keep(self, tasks: list[TaskId], role: TaskRole, fair: _Fair) -> list[TaskId]:
+    def _keep(self, missing: Counter[TaskId], role: TaskRole, fair: _Fair) -> list[TaskId]:
         """Give tasks to owners that have their state, up to the fair shares. Return the rest."""
-        missing = Counter(tasks)
         # By partition before subtopology: an owner with too many keeps some of each subtopology.
         choices = sorted(
             (rank, position, task[1], task, owner)
@@ -185,7 +197,7 @@ class _Distribution:
 
         def load(owner: str) -> tuple[float, float, str]:
             # Owners that lack a whole task or more take turns, which spreads each subtopology.
-            return max(fair.excess(owner), -1), len(self.roles[owner]) / self._weights[owner], owner
+            return max(fair.excess[owner], -1), len(self.roles[owner]) / self._weights[owner], owner
 
         heap = [load(owner) for owner in self.roles]
         heapify(heap)
@@ -208,18 +220,18 @@ class _Distribution:
         """
         for owner in self.roles:
             for other in self.roles:
-                if abs(fair.excess(owner)) < 1:
+                if abs(fair.excess[owner]) < 1:
                     break
-                taker, giver = sorted((owner, other), key=fair.excess)
+                taker, giver = sorted((owner, other), key=fair.excess.__getitem__)
                 self._move_standbys(giver, taker, fair)
 
     def _move_standbys(self, giver: str, taker: str, fair: _Fair) -> None:
-        if not fair.excess(taker) < 0 < fair.excess(giver):
+        if not fair.excess[taker] < 0 < fair.excess[giver]:
             return
         for task, role in reversed(list(self.roles[giver].items())):
             if role is TaskRole.STANDBY and task not in self.roles[taker]:
                 self.roles[taker][task] = self.roles[giver].pop(task)
-                fair.counts[giver] -= 1
-                fair.counts[taker] += 1
-                if not fair.excess(taker) < 0 < fair.excess(giver):
+                fair.excess[giver] -= 1
+                fair.excess[taker] += 1
+                if not fair.excess[taker] < 0 < fair.excess[giver]:
                     break

@@ -88,6 +88,13 @@ def test_state_stays_balanced_while_instances_come_and_go(seed: int) -> None:
                 assert max(counts) - min(counts) <= 1
 
 
+@pytest.mark.parametrize("threads", [(1, 1, 6), (1, 3, 6), (1, 2, 5), (1, 1, 1, 6)])
+def test_standbys_stay_where_they_are_beside_a_much_larger_instance(threads) -> None:
+    for size in range(1, 20):
+        found = assign_sticky(workers(*threads), {"0": size}, "0", 1)
+        assert assign_sticky(workers(*threads, **found), {"0": size}, "0", 1) == found
+
+
 def test_a_new_instance_gets_half_of_each_subtopology() -> None:
     sizes = dict.fromkeys("012", 6)
     alone = assign_sticky(workers(1), sizes, "12", 0)
