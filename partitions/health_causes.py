@@ -31,6 +31,7 @@ class HealthCause(Enum):
     DUPLICATE_NODE = "duplicate_node_id"
     BROKER_SLOW = "broker_slow"
     DRAINING = "draining"
+    HAND_OVER = "hand_over_stuck"
     BROKEN_LINK = "broken_link"
     DISK = "disk_hangs"
     DISK_BEHIND = "disk_behind"

@@ -168,14 +168,24 @@ def drain(
     Exits with 0 when the broker leads nothing. Exits with 1 if it still leads partitions after
     --wait because no other replica can take over yet; the broker keeps trying. Partitions that have
     no other replica are not waited for, but also cause exit code 1.
+
+    --undo also ends the wait after an automatic drain whose cause is gone. If the broker goes on
+    draining, it says why, and still exits with 0.
     """
+    from partitions.health_causes import HealthCause
     from partitions.tools.admin import draining
     from partitions.tools.admin.connecting import run
 
     if undo:
-        run(target, draining.set_draining, broker, on=False, dry_run=dry_run)
-        emit_record(output, {"broker": broker, "draining": None if dry_run else False})
-        note("quorate: its leaderships now move back, unless auto.leader.rebalance.enable is false")
+        reasons = run(target, draining.undo, broker, dry_run=dry_run)
+        emit_record(output, {"broker": broker, "draining": None if dry_run else bool(reasons)})
+        text = "its leaderships now move back, unless auto.leader.rebalance.enable is false"
+        if reasons is None:
+            text = f"the setting is removed, but broker {broker} does not say whether it drains"
+        elif reasons:
+            text = f"the draining goes on: {'; '.join(reasons)}"
+        if not dry_run:
+            note(f"quorate: {text}")
         return
     leads = run(target, draining.drain, broker, wait_s, dry_run=dry_run)
     record = {
@@ -192,8 +202,9 @@ def drain(
             f"`quorate broker drain {broker:d} --undo` ends the draining"
         )
     if not leads.nothing:
+        found = run(target, draining.warnings_of, broker, HealthCause.HAND_OVER)
+        why = "; ".join(found or ["no other replica has taken over (see `quorate cluster status`)"])
         raise Failed(
-            f"broker {broker} still leads {leads} after {wait_s:g} s: no other replica can lead "
-            "now (`quorate cluster status` shows which brokers are missing). The broker keeps "
+            f"broker {broker} still leads {leads} after {wait_s:g} s: {why}. The broker keeps "
             f"trying; `quorate broker drain {broker:d} --undo` ends the draining"
         )

@@ -124,6 +124,9 @@ class Controller:
         self._app = app
         self._settings = settings
         self._hears = hears
+        self.has_stopped: Callable[[int], bool] = lambda node: False
+        """Tells whether a broker has shut down in order. Operators see it as down before its
+        session expires, so they may remove or replace it."""
         self._deciding = Proposals(reactor, app)
         self.members = QuorumMembers(reactor, app, self._deciding, hears)
         self.pending_operations = PendingOperations(reactor, rpc, app, self._deciding)
@@ -418,7 +421,9 @@ class Controller:
     def _remove_broker(self, arguments: Any, on_answer: OnAnswer) -> None:
         def remove(item: Mapping[str, Any], gather: _ItemOutcome) -> None:
             self._deciding.decide(
-                lambda image: decide.remove_broker(image, item["node"], self.members.voters),
+                lambda image: decide.remove_broker(
+                    image, item["node"], self.members.voters, self.has_stopped(item["node"])
+                ),
                 lambda node: gather.done({}),
                 gather.failed,
             )

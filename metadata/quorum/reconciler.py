@@ -126,7 +126,8 @@ class Reconciler:
 
     def _alter(self, item: Mapping[str, Any], image: MetadataImage) -> Decision[dict[str, Any]]:
         if item["kind"] is not None:
-            decision = request_operation(image, item["kind"], item["node"], item["successor"])
+            node, has_stopped = item["node"], self._controller.has_stopped(item["node"])
+            decision = request_operation(image, item["kind"], node, item["successor"], has_stopped)
             self._history.forget_re_replications()
         elif item["topic"]:
             decision = cancel_for_partition(image, item["topic"], item["partition"])

@@ -621,7 +621,8 @@ LIVENESS: tuple[ConfigDef, ...] = (
         "broker.drain.automatic.enable",
         boolean(default=True),
         "Hand over the broker's leaderships while its process is starved, or its appends reach no "
-        "follower. A full, slow or hanging disk drains the broker whatever this says.",
+        "follower, and step down where lost appends stop a partition's writes. A full, slow or "
+        "hanging disk drains the broker whatever this says.",
         kafka=False,
     ),
     ConfigDef(

@@ -158,6 +158,7 @@ PERMISSIONS: Final[Mapping[ApiKey, tuple[NeededPermission, ...]]] = {
     ApiKey.DESCRIBE_ROOM_STATE: ((Op.READ, Kind.TOPIC),),
     ApiKey.IMPORT_ROOM_STATE: ((Op.ALTER, Kind.CLUSTER), (Op.WRITE, Kind.TOPIC)),
     ApiKey.CANCEL_DELAYED: ((Op.DELETE, Kind.TOPIC),),
+    ApiKey.END_DRAIN_WAIT: ((Op.ALTER_CONFIGS, Kind.CLUSTER),),
     ApiKey.DESCRIBE_HEALTH: (
         (Op.DESCRIBE, Kind.CLUSTER),
         (Op.DESCRIBE_CONFIGS, Kind.CLUSTER),

@@ -311,6 +311,7 @@ ADMIN: list[ServedApi[AdminServices]] = [
     _api(ApiKey.DESCRIBE_ROOM_STATE, 0, 0, delays.describe_state),
     _api(ApiKey.IMPORT_ROOM_STATE, 0, 0, delays.import_state),
     _api(ApiKey.DESCRIBE_HEALTH, 0, 1, health.describe),
+    _api(ApiKey.END_DRAIN_WAIT, 0, 0, health.end_wait),
     _api(ApiKey.LIST_CLIENTS, 0, 1, clients.handle),
 ]
 SECURITY: list[ServedApi[SecurityServices]] = [

@@ -85,6 +85,7 @@ from partitions.replicas.draining.lost_appends import LostAppends
 from partitions.replicas.draining.monitor import DrainMonitor
 from partitions.replicas.draining.slow_broker import SlowBroker
 from partitions.replicas.draining.slow_disk import SlowDisk
+from partitions.replicas.draining.step_down import StepDowns
 from partitions.replicas.isr import IsrTracker
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.reassignment import Reassignments
@@ -222,7 +223,7 @@ class Broker:
             notices=notices,
             lag_max_us=settings.integer("replica.lag.time.max.ms") * 1000,
         )
-        self._conditions = BrokerConditions(rpc, engine, self._isr.look_now)
+        self._conditions = BrokerConditions(rpc, engine, image, self._isr.look_now)
         control = self.control = ControlPlane(
             settings=settings,
             properties=properties,
@@ -235,6 +236,7 @@ class Broker:
             leader_notices=notices,
             fail=fail,
             capacity=host.capacity,
+            has_stopped=self._conditions.has_stopped,
         )
         manager = self.manager = ReplicaManager(
             engine=engine,
@@ -289,8 +291,10 @@ class Broker:
             leader_notices=notices,
             manager=manager,
             refuses=host.transport.refuses,
+            has_stopped=self._conditions.has_stopped,
             image=image,
         )
+        self._make_watches(host.transport)
         self.services = self._make_services(host.budget_bytes)
         self.sessions = self.services.for_sessions()
         indexes = Indexes(files=manager.files, reactor=reactor, reserve_bytes=manager.disk.minimum)
@@ -305,7 +309,6 @@ class Broker:
         certificates of the broker's TLS ports expire."""
         self.memory_wait_us: Callable[[int], int] = lambda now_us: 0
         """The process sets this to `RequestBudget.longest_wait_us`."""
-        self._make_watches(host.transport)
         self._set_hooks()
         self._recover(fs, properties, recovered)
 
@@ -313,15 +316,16 @@ class Broker:
         """Build what watches this process, its links and the clocks."""
         engine, rpc, brokers = self.engine, self.rpc, lambda: self.metadata.image.brokers
         self.slowness = SlowBroker(engine.reactor, self.me.node)
+        self._appends = LostAppends(engine=engine, rpc=rpc, brokers=brokers)
         self._links = LinkWatch(
             engine=engine,
             rpc=rpc,
             brokers=brokers,
             dial_failure=transport.dial_failure,
             refuses=transport.refuses,
+            probe=self._appends.probe,
         )
-        self._appends = LostAppends(engine=engine, rpc=rpc, brokers=brokers)
-        self.draining = Draining(engine, self._conditions)
+        self.draining = Draining(engine, self._conditions, self._appends)
         self._monitor = DrainMonitor(
             reactor=engine.reactor,
             conditions=self._conditions,
@@ -329,6 +333,7 @@ class Broker:
             disk=self.slow_disk,
             process=self.slowness,
             appends=self._appends,
+            step_downs=StepDowns(engine, rpc, self._appends, self.manager.replicas),
             brokers=brokers,
             is_automatic=self._settings.switch("broker.drain.automatic.enable"),
             other_causes=self._drain_causes,
@@ -351,6 +356,7 @@ class Broker:
         engine.reachability.drains = partial(self._conditions.has, PeerState.DRAINING)
         self.metadata.on_applied = self.control.members.answer_waiting
         self._conditions.on_undrained.append(manager.preferred.undrained)
+        manager.preferred.has_bad_link = partial(self._conditions.has, PeerState.BAD_LINK)
         manager.on_assignment = self._reassignments.update
         manager.on_delay_replica = self.delay_partitions.open
         manager.files.tables.on_damage = self.upkeep.tables.repair
@@ -385,6 +391,7 @@ class Broker:
                 self.objects,
                 self.upkeep.compactions,
                 warnings=self.warnings,
+                end_drain_wait=self._monitor.end_wait,
             ),
             coordinators=coordinators,
             quotas=control.quotas,
@@ -513,7 +520,7 @@ class Broker:
             *self.slowness.warnings(),
             *of_links(node, self._links.broken()),
             *of_lost_appends(node, self._appends.peers()),
-            *of_draining(node, self.draining.reasons, self._monitor.decision.wait_us),
+            *of_draining(node, self.draining, self._monitor.decision.wait_us),
             *of_disk(node, hangs=hangs, is_behind=self.engine.write_back.is_held_back),
             *self._filling(),
             *of_compactions(node, self.upkeep.compactions, self.manager.replicas),
@@ -553,7 +560,7 @@ class Broker:
         is_blocked = backlog.is_full or (backlog.is_stuck and backlog.is_behind)
         spares_groups = not (is_blocked or self.manager.disk.stops_coordinators)
         refusing = (x for x in replicas if not (spares_groups and x.topic in INTERNAL_TOPICS))
-        stuck = [group.id for group in self._appends.blocked()]
+        stuck = [group.id for group in self._monitor.step_downs.blocked()]
         return [
             *outages.of_storage(self.me.node, refusing, shortage=shortage, is_blocked=is_blocked),
             *outages.of_blocked(self.me.node, stuck, self.manager.replicas),

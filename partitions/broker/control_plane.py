@@ -61,6 +61,7 @@ class ControlPlane:
         addresses: Addresses,
         leader_notices: LeaderNotices,
         fail: Callable[[str], None],
+        has_stopped: Callable[[int], bool],
         capacity: Capacity | None,
     ) -> None:
         self.node_id, self.cluster_id = properties.node_id, properties.cluster_id
@@ -97,6 +98,7 @@ class ControlPlane:
             capacity,
         )
         self._controller = Controller(reactor, rpc, metadata, wanted, engine.reachability.hears)
+        self._controller.has_stopped = has_stopped
         self.members = self._controller.members
         self.reconciler = Reconciler(
             reactor=reactor,

@@ -110,12 +110,13 @@ class PartitionAccess:
         leader_notices: LeaderNotices,
         manager: ReplicaManager,
         refuses: Callable[[int], bool],
+        has_stopped: Callable[[int], bool],
         image: Callable[[], MetadataImage],
     ) -> None:
         """`refuses(node)` tells whether that broker's machine refuses connections to its peer
         listener."""
         self._reachability = engine.reachability
-        self._refuses = refuses
+        self._refuses, self.has_stopped = refuses, has_stopped
         self._reactor = engine.reactor
         self._table = leader_notices.table
         self._manager = manager
@@ -149,13 +150,14 @@ class PartitionAccess:
         return not self._manager.disk.full
 
     def has_ended(self, replica: ReplicaId) -> bool:
-        """Return whether the process of another broker has exited, judging by its machine refusing
-        connections.
+        """Return whether the process of another broker has exited, because it has said that it
+        stops, or its machine refuses connections.
 
         A firewall may refuse connections too. So the result is False if the last connection to that
         broker fell silent instead of being closed.
         """
-        return self._refuses(replica.node) and not self._reachability.fell_silent(replica)
+        refuses = self._refuses(replica.node) and not self._reachability.fell_silent(replica)
+        return refuses or self.has_stopped(replica.node)
 
     def _tell_leaders(self) -> None:
         """Schedule the callbacks that wait for a change of partition leaders. They run once per
@@ -184,8 +186,9 @@ class ConfigAccess:
         compactions: Compactions,
         *,
         warnings: Callable[[], list[HealthWarning]],
+        end_drain_wait: Callable[[], None],
     ) -> None:
-        self._warnings = warnings
+        self._warnings, self.end_drain_wait = warnings, end_drain_wait
         self._live = settings
         self._image = image
         self._topic_entries: TopicEntries | None = None

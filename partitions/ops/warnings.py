@@ -20,6 +20,7 @@ from partitions.coordinators.runtime.coordinator import CoordinatorState
 from partitions.health_causes import HealthCause, HealthWarning, two_replicas_text
 from partitions.ops.health import CertificateExpiry
 from partitions.replicas.draining.decision import STAYS_READY, DrainReason
+from partitions.replicas.draining.hand_over import Draining
 from raftlog.engine.network.certificates import EXPIRES_SOON
 from raftlog.engine.network.refusals import PeerRefusal
 
@@ -109,17 +110,20 @@ def of_lost_appends(node: int, peers: Iterable[int]) -> Iterator[HealthWarning]:
         )
 
 
-def of_draining(node: int, reasons: Iterable[DrainReason], wait_us: int) -> Iterator[HealthWarning]:
+def of_draining(node: int, draining: Draining, wait_us: int) -> Iterator[HealthWarning]:
     """Say why broker `node` hands over its leaderships. `wait_us` is that of `DrainDecision`.
 
     A full or hanging disk is skipped, because it has a warning of its own.
     """
-    for reason in reasons:
+    for reason in draining.reasons:
         text = f"broker {node} is draining: {reason.value}"
         if reason in STAYS_READY:
             text += f"; it leads again once that has been over for {wait_us // 60_000_000} min"
         if reason not in (DrainReason.DISK_FULL, DrainReason.DISK_HANGS):
             yield HealthWarning(HealthCause.DRAINING, text)
+    for peer, why in sorted(draining.obstacles().items()):
+        text = f"broker {node} cannot hand over to broker {peer}: {why}"
+        yield HealthWarning(HealthCause.HAND_OVER, text)
 
 
 def of_disk(node: int, *, hangs: bool, is_behind: bool) -> Iterator[HealthWarning]:

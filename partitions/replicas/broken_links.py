@@ -1,8 +1,9 @@
 """Finds the pairs of running brokers that are not connected to each other.
 
-    links  []  ->  [[node, ...], [[node, error, responds], ...]]
+    links  [node, ...]  ->  [[node, ...], [[node, error, responds], ...]]
 
 Each broker answers with the peers that it hears, and with why it could not connect to the others.
+If the call names brokers, only those count as heard, and only once a large ping has reached them.
 Earlier releases do not know the call, so a link between two of them counts as working.
 """
 
@@ -17,7 +18,7 @@ import structlog
 
 from metadata.rpc import TEXT, OnAnswer, Rpc, RpcAnswer
 from raftlog.boundary import PeriodicTask
-from raftlog.cbor_schema import ANYTHING, BOOL, Int, Items, tuple_of
+from raftlog.cbor_schema import BOOL, Int, Items, tuple_of
 from raftlog.engine import Engine
 from raftlog.engine.network.dialing import DialFailure
 from raftlog.types import ReplicaId
@@ -64,19 +65,20 @@ class LinkWatch:
         brokers: Callable[[], Collection[int]],
         dial_failure: Callable[[int], DialFailure | None],
         refuses: Callable[[int], bool],
+        probe: Callable[[int], bool],
     ) -> None:
         """`brokers()` returns the registered brokers, and `refuses(node)` whether nothing listens
-        on a broker's peer port."""
+        on a broker's peer port. `probe` is that of `LostAppends`."""
         self._engine = engine
         self._rpc = rpc
         self._brokers = brokers
         self._dial_failure = dial_failure
-        self._refuses = refuses
+        self._refuses, self._probe = refuses, probe
         self._task = PeriodicTask(engine.reactor, "links", self._look)
         self._heard_by_others: set[int] = set()
         self._since_us: dict[int, int] = {}
         self._broken: dict[int, str] = {}
-        rpc.serve(OPERATION, ANYTHING, self._serve)
+        rpc.serve(OPERATION, Items(Int(0), _PEERS_MAX), self._serve)
 
     def start(self) -> None:
         """Schedule the next check."""
@@ -99,8 +101,10 @@ class LinkWatch:
             failures.append((node, textwrap.shorten(error, ERROR_CHARACTERS_MAX), responds))
         return heard, failures
 
-    def _serve(self, sender: ReplicaId, arguments: object, on_answer: OnAnswer) -> None:
+    def _serve(self, sender: ReplicaId, probed: Sequence[int], on_answer: OnAnswer) -> None:
         heard, failures = self._report()
+        if probed:
+            heard = [node for node in heard if node in probed and self._probe(node)]
         on_answer(RpcAnswer([heard, [list(each) for each in failures]]))
 
     def _look(self) -> None:

@@ -80,6 +80,8 @@ class PreferredLeaders:
         self._groups = groups
         self._preferred = preferred
         self._interval_us = interval_us
+        self.has_bad_link: Callable[[int], bool] = lambda node: False
+        """Tells whether a broker loses appends, and so might have to step down again."""
         self._started = False
         self._periodic = PeriodicTask(reactor, "preferred leaders", self._check)
         self._backoff = TransferBackoff(reactor)
@@ -244,7 +246,7 @@ class PreferredLeaders:
         preferred = self._preferred(group.id)
         if preferred is None or preferred == node.me or not self._backoff.allows(preferred):
             return None
-        if obstacle(self._engine, group, preferred) is not None:
+        if obstacle(self._engine, group, preferred) or self.has_bad_link(preferred.node):
             return None
         away_us = clients_away_us(self._engine, self._reactor.now_us(), preferred)
         return None if away_us else preferred

@@ -130,6 +130,7 @@ class ApiKey(IntEnum):
     DESCRIBE_COMMITTED_SEQUENCE = 21091
     LIST_CLIENTS = 21100
     DESCRIBE_GROUP_ACTIVITY = 21101
+    END_DRAIN_WAIT = 21110
 
     @property
     def is_own(self) -> bool:

@@ -137,7 +137,8 @@ class SwarmRun(SimulatedRun):
             disks = FullDisksDraw.draw(random("full disks"))
             FullDisks(seed, settings).run(disks, self._findings)
         if SICK_BROKERS in self._draw.activities:
-            SickBrokers(seed, settings).run(SicknessDraw.draw(random("sickness")), self._findings)
+            sickness = SicknessDraw.draw(random("sickness"))
+            SickBrokers(seed, settings, sickness.brokers).run(sickness, self._findings)
         if self._draw.disk_bytes_per_s:
             ThrottledDisks(seed, random("disks"), self._draw.disk_bytes_per_s).run(self._findings)
         if SLOW_CLIENTS in self._draw.activities:

@@ -1,12 +1,13 @@
 """Starves one broker or all, or drops their large packets, while clients write.
 
 With one sick broker, writes must be quick again within half a minute, and no leadership may move
-after that. With all of them sick, they must not take turns at handing over.
+after that. With all of them sick, they must not take turns at handing over. One bad link, or a
+bad tunnel between two sites, counts as one sick broker, and health must name it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from random import Random
@@ -15,12 +16,15 @@ from typing import Final, NamedTuple
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.lone_faults import PARTITIONS, TOPIC, produce
 from partitions.client import ClientError
+from partitions.health_causes import HealthCause
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import settle
 from partitions.testing.network import US
 from raftlog.metrics.pauses import Pauses
 
 STARVED, LOSES_PACKETS, LOSES_SENT_PACKETS = FAULTS = "starved", "mtu", "mtu-one-way"
+BAD_LINK, BAD_TUNNEL = "mtu-link", "mtu-tunnel"
+"""These hit the link between two of three brokers, or all links from two of five to the rest."""
 PAUSE_US: Final = 800_000
 PACKET_BYTES, RECORD_BYTES = 1400, 5000
 CURED_S, WATCHED_S = 30, 45
@@ -29,7 +33,7 @@ QUICK_US: Final = 500_000
 
 
 class SicknessDraw(NamedTuple):
-    """Which of `FAULTS` hits which brokers, and how long after one another."""
+    """Which fault hits which brokers, and how long after one another."""
 
     fault: str
     nodes: tuple[int, ...]
@@ -37,8 +41,13 @@ class SicknessDraw(NamedTuple):
 
     @classmethod
     def draw(cls, random: Random) -> SicknessDraw:
-        nodes = random.sample((1, 2, 3), random.choice((1, 1, 3)))
-        return cls(random.choice(FAULTS), tuple(nodes), random.choice((0, 0.3, 2)))
+        fault = random.choice((*FAULTS, BAD_LINK, BAD_TUNNEL))
+        nodes = random.sample((1, 2, 3), random.choice((1, 1, 3)) if fault in FAULTS else 2)
+        return cls(fault, tuple(nodes), random.choice((0, 0.3, 2)))
+
+    @property
+    def brokers(self) -> int:
+        return 5 if self.fault == BAD_TUNNEL else 3
 
 
 class SickBrokers:
@@ -71,10 +80,16 @@ class SickBrokers:
                 self.starved.add(node)
                 self.wait(draw.apart_s)
             else:
-                self.drop_large_packets(node, draw.apart_s, both_ways=draw.fault == LOSES_PACKETS)
+                others = self.cluster.brokers.keys() - draw.nodes
+                spared = {BAD_LINK: others, BAD_TUNNEL: {*draw.nodes}}.get(draw.fault, set())
+                both_ways = draw.fault != LOSES_SENT_PACKETS
+                self.drop_large_packets(node, draw.apart_s, spared, both_ways=both_ways)
         self.wait(CURED_S)
-        terms, is_alone = self.terms(), len(draw.nodes) == 1
+        terms, is_alone = self.terms(), len(draw.nodes) < len(self.cluster.brokers)
         self.wait(WATCHED_S)
+        causes = {w.cause for each in self.cluster.running() for w in each.broker.warnings()}
+        if draw.fault not in FAULTS and HealthCause.BROKEN_LINK not in causes:
+            findings.add("wrong-health", f"no broker names a link in {draw}")
         if is_alone and not self.were_writes_quick(WATCHED_S):
             findings.add("unavailable-majority", f"writes still wait {CURED_S} s after {draw}")
         if is_alone and terms != self.terms():
@@ -95,9 +110,11 @@ class SickBrokers:
         reactor = self.cluster.reactor
         reactor.run_until(reactor.now_us() + int(seconds * US))
 
-    def drop_large_packets(self, node: int, apart_s: float, *, both_ways: bool = True) -> None:
-        """Lower the MTU between `node` and each other broker, one after the other."""
-        for other in sorted(self.cluster.brokers.keys() - {node}):
+    def drop_large_packets(
+        self, node: int, apart_s: float, spared: Iterable[int] = (), *, both_ways: bool = True
+    ) -> None:
+        """Lower the MTU between `node` and each broker that is not `spared`, one by one."""
+        for other in sorted(self.cluster.brokers.keys() - {node, *spared}):
             for ends in [(node, other), (other, node)] if both_ways else [(node, other)]:
                 link = self.cluster.world.network.link(*ends)
                 link.quality = replace(link.quality, mtu_bytes=PACKET_BYTES)

@@ -162,9 +162,11 @@ def fence_lost(image: MetadataImage, lost: Collection[ReplicaId]) -> Decision[tu
     return Decision(records, tuple([broker.node for broker in gone]))
 
 
-def remove_broker(image: MetadataImage, node: int, voters: Collection[int]) -> Decision[int]:
-    """Unregister a broker. Raises POLICY_VIOLATION unless it is fenced, has no replicas, and is not
-    one of the metadata quorum's `voters`."""
+def remove_broker(
+    image: MetadataImage, node: int, voters: Collection[int], has_stopped: bool = False
+) -> Decision[int]:
+    """Unregister a broker. Raises POLICY_VIOLATION unless it is fenced or `has_stopped`, has no
+    replicas, and is not one of the metadata quorum's `voters`."""
     broker = image.brokers.get(node)
     if broker is None:
         raise MetadataError(
@@ -184,7 +186,7 @@ def remove_broker(image: MetadataImage, node: int, voters: Collection[int]) -> D
         raise MetadataError(
             ErrorCode.POLICY_VIOLATION, f"broker {node} votes in the metadata quorum: {step}"
         )
-    if not broker.fenced:
+    if not broker.fenced and not has_stopped:
         # A broker that is stopped first may take the only copy of a partition with it.
         first = f"move its replicas with {decommission}, and then " if held else ""
         raise MetadataError(

@@ -48,7 +48,7 @@ def leaving_brokers(image: MetadataImage) -> dict[int, int | None]:
 
 
 def request_operation(
-    image: MetadataImage, kind: OperationKind, node: int, successor: int
+    image: MetadataImage, kind: OperationKind, node: int, successor: int, has_stopped: bool = False
 ) -> Decision[None]:
     """Record an operation for a broker, unless it exists already. Only REPLACE uses `successor`."""
     require_level(image, REASSIGNMENTS, "reassignments of partitions")
@@ -59,7 +59,7 @@ def request_operation(
         if each not in image.brokers:
             text = f"there is no broker with node id {each}"
             raise MetadataError(ErrorCode.BROKER_ID_NOT_REGISTERED, text)
-    if kind is OperationKind.REPLACE and not image.brokers[node].fenced:
+    if kind is OperationKind.REPLACE and not image.brokers[node].fenced and not has_stopped:
         text = f"broker {node} is alive: use `quorate broker decommission`"
         raise MetadataError(ErrorCode.POLICY_VIOLATION, text)
     if kind is OperationKind.REPLACE and (successor == node or successor in leaving_brokers(image)):

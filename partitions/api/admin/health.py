@@ -1,4 +1,4 @@
-"""Handles DescribeHealth, our own request behind `quorate cluster status`."""
+"""Handles our own requests DescribeHealth (`cluster status`) and EndDrainWait (`broker drain`)."""
 
 from __future__ import annotations
 
@@ -11,9 +11,11 @@ from metadata.settings.tiering import REMOTE_STATE
 from partitions.api.admin.hidden_topics import TopicFilter
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import RequestContext
+from partitions.errors import ErrorCode
 from partitions.health_causes import DEGRADATIONS, OF_LAYOUT, OUTAGES, HealthCause, told
 from partitions.security import CLUSTER, Operation
 from partitions.wire import describe_health as schema
+from partitions.wire import end_drain_wait
 from raftlog.boundary import boundary_of
 
 FORMER_SETTINGS = frozenset({REMOTE_STATE, CONTAINED_EXCEPTIONS, HEALTH_WARNINGS})
@@ -42,6 +44,16 @@ def describe(
         health.hidden_topics = len(hidden)
         health.hidden_partitions = list(_partitions(services, hidden))
     return health
+
+
+def end_wait(
+    services: AdminServices, context: RequestContext, request: end_drain_wait.EndDrainWaitRequest
+) -> end_drain_wait.EndDrainWaitResponse:
+    """Handle EndDrainWait. It needs the same permission as the setting that drains a broker."""
+    services.access.require(context, Operation.ALTER_CONFIGS, CLUSTER)
+    services.access.audit.changed(context, [(f"broker:{services.node_id}", ErrorCode.NONE.name)])
+    services.configs.end_drain_wait()
+    return end_drain_wait.EndDrainWaitResponse()
 
 
 def as_settings(services: AdminServices, context: RequestContext) -> dict[str, str]:

@@ -30,7 +30,7 @@ def handle(
             f"endpoint_type is {request.endpoint_type}; this is a broker's listener (1)",
         )
     image = services.image()
-    live = broker_list(image, context.listener)
+    live = broker_list(services, context.listener)
     shown = live
     if request.include_fenced_brokers:
         shown = _registered(image, context.listener)
@@ -49,7 +49,7 @@ def handle(
                 host=entry.host,
                 port=entry.port,
                 rack=entry.rack,
-                is_fenced=image.brokers[node].fenced,
+                is_fenced=image.brokers[node].fenced or services.partitions.has_stopped(node),
             )
             for node, entry in shown.items()
         ],

@@ -56,9 +56,10 @@ AUTO_CREATE_MAX = 100
 """One Metadata request creates at most this many topics."""
 
 
-def broker_list(image: MetadataImage, listener: str) -> dict[int, _Broker]:
-    """Return the unfenced brokers that clients of `listener` can reach, by broker id."""
-    return reachable_brokers(image.unfenced(), listener)
+def broker_list(services: DiscoveryServices, listener: str) -> dict[int, _Broker]:
+    """Return the running, unfenced brokers that clients of `listener` can reach, by broker id."""
+    running = filter(services.leadership.is_live, services.image().unfenced())
+    return reachable_brokers(running, listener)
 
 
 def reachable_brokers(candidates: Iterable[BrokerImage], listener: str) -> dict[int, _Broker]:
@@ -128,7 +129,7 @@ class _View:
         self._context = context
         self._image: MetadataImage = services.image()
         self._live = services.leadership.live_replicas()
-        self.brokers = broker_list(self._image, context.listener)
+        self.brokers = broker_list(services, context.listener)
         self._controller = controller_node(services, self.brokers)
         self._empty: list[tuple[Topic, list[schema.MetadataResponsePartition]]] = []
         """Topics already in the response, each with its list of partitions still to be filled."""

@@ -149,7 +149,7 @@ class PartitionLeadership:
         """Return whether the broker is connected to the controller or to this broker. Followers and
         clients may reach a broker that the controller cannot."""
         if not broker.fenced:
-            return True
+            return not self._partitions.has_stopped(broker.node)
         return broker.has_listeners and self._partitions.is_connected(broker.replica)
 
     def live_replicas(self) -> dict[int, ReplicaId]:

@@ -221,6 +221,9 @@ class Partitions(Protocol):
         """Return whether `replica` belongs to this broker, or to a broker that this one is
         connected to."""
 
+    def has_stopped(self, node: int, /) -> bool:
+        """Return whether a broker has shut down in order. Clients then see it as fenced."""
+
     def has_ended(self, replica: ReplicaId) -> bool:
         """Return whether the process of a disconnected broker is known to have exited."""
 
@@ -263,6 +266,9 @@ class Configs(Protocol):
 
     def compactions(self, topic_id: bytes) -> Sequence[CompactedPartition]:
         """Return the progress of log compaction for each of the topic's replicas on this broker."""
+
+    def end_drain_wait(self) -> None:
+        """Stop draining for the causes that are gone, without the usual wait."""
 
     def warnings(self) -> Sequence[HealthWarning]:
         """Return the problems that this broker has noticed while running, for the health report."""

@@ -4,4 +4,5 @@
 - `conditions` has the table of what each broker has announced about itself.
 - `decision` has the pure function that says whether this broker drains, and why.
 - `monitor` runs these every second, and `hand_over` moves the leaderships.
+- `step_down` gives up single partitions whose appends are lost.
 """

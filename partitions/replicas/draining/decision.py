@@ -5,7 +5,8 @@ broker, and three rules keep a hand-over from doing more harm than such a fault:
 
 - A broker begins only if at most half of the brokers are suspect, counting itself. It announces a
   suspicion seconds before it acts, so if a fault hits all brokers, nothing moves.
-- It goes on when others become suspect later. Otherwise they would take turns.
+- It goes on when others become suspect later, or they would take turns. It stops only if more than
+  half really drain, or, for a slow disk, if more than half of the disks stay slow.
 - After starvation or lost appends it waits a minute, and each relapse doubles that wait. It cuts
   the wait short for a peer that drains because of its disk or its links, but not for a starved
   one: starvation may follow the load from broker to broker.
@@ -27,14 +28,20 @@ class PeerState(Flag):
     NONE = 0
     CONNECTED = auto()
     DRAINING = auto()
+    MUST_DRAIN = auto()
+    """It is stopping, was drained or has a full disk, so its draining confirms no suspicion."""
     DISK_SUSPECT = auto()
     """Its last syncs were slow."""
+    DISK_SLOW = auto()
+    """They have been slow for as long as it takes to drain."""
     DISK_STALLS = auto()
     """Its disk is too slow to store a vote in time for an election."""
     SUSPECT = auto()
     """It has signs of starvation, or of appends that reach no follower."""
     RECOVERING = auto()
     """Those signs are gone, and it waits before it leads again."""
+    BAD_LINK = auto()
+    """Its appends do not reach some broker, so it gets no leaderships back."""
     ANY_SUSPECT = SUSPECT | DISK_SUSPECT
 
 
@@ -89,18 +96,22 @@ def decide(
     now_us: int,
 ) -> DrainDecision:
     """Return why a broker drains, given the `causes` that hold now and the number of `brokers`."""
-    reasons, suspects = set(causes - OPTIONAL), having(peers, PeerState.ANY_SUSPECT)
-    connected = having(peers, PeerState.CONNECTED)
-    if DrainReason.DISK_SLOW in causes and _at_most_half(suspects, len(connected) + 1):
-        reasons.add(DrainReason.DISK_SLOW)
+    draining = having(peers, PeerState.DRAINING) - having(peers, PeerState.MUST_DRAIN)
+    drained = draining & having(peers, PeerState.ANY_SUSPECT)
+    has_begun = bool(before.reasons & (OPTIONAL | DISK_REASONS))
+    reasons = set(causes - OPTIONAL)
+    if DrainReason.DISK_SLOW in causes and (has_begun or _may_begin(DrainReason.DISK_SLOW, peers)):
+        if _at_most_half(drained | having(peers, PeerState.DISK_SLOW), brokers):
+            reasons.add(DrainReason.DISK_SLOW)
 
     _, automatic, wait_us, until_us = before
     cause = next((c for c in (DrainReason.APPENDS_LOST, DrainReason.STARVED) if c in causes), None)
-    if cause and (automatic or _may_begin(cause, peers)):
+    if cause and (has_begun or _may_begin(cause, peers)) and _at_most_half(drained, brokers):
         if not automatic:
             wait_us = next_wait_us(wait_us, now_us - until_us)
         automatic, until_us = cause, now_us + wait_us
-    drained = suspects & having(peers, PeerState.DRAINING)
+    if not cause:  # A broker that only waits is the first to make way.
+        drained |= draining & having(peers, PeerState.RECOVERING)
     if automatic and now_us < until_us and _at_most_half(drained, brokers):
         return DrainDecision(frozenset({*reasons, automatic}), automatic, wait_us, until_us)
     return DrainDecision(frozenset(reasons), None, wait_us, min(until_us, now_us))
@@ -108,6 +119,8 @@ def decide(
 
 def _may_begin(cause: DrainReason, peers: Mapping[int, PeerState]) -> bool:
     connected, suspects = having(peers, PeerState.CONNECTED), having(peers, PeerState.ANY_SUSPECT)
+    if cause is DrainReason.DISK_SLOW:
+        return _at_most_half(suspects, len(connected) + 1)
     if cause is DrainReason.STARVED:
         suspects |= having(peers, PeerState.RECOVERING)
     successors = connected - suspects - having(peers, PeerState.DRAINING)

@@ -12,12 +12,14 @@ partition accepts no writes during its transfer.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 
 import structlog
 
 from partitions.replicas.draining.conditions import BrokerConditions
 from partitions.replicas.draining.decision import OPTIONAL, DrainReason, PeerState
+from partitions.replicas.draining.lost_appends import LostAppends
 from partitions.replicas.preferred_leaders import clients_away_us, obstacle
 from partitions.replicas.transfer_turns import TransferTurns
 from raftlog.boundary import PeriodicTask
@@ -51,8 +53,9 @@ nothing but scan."""
 class Draining:
     """Hands over this broker's leaderships while it drains."""
 
-    def __init__(self, engine: Engine, conditions: BrokerConditions) -> None:
+    def __init__(self, engine: Engine, conditions: BrokerConditions, links: LostAppends) -> None:
         self._engine, self._me, self._conditions = engine, engine.me, conditions
+        self._links = links
         reactor = self._reactor = engine.reactor
         self._reasons: set[DrainReason] = set()
         self._left: Callable[[], None] | None = None
@@ -60,7 +63,7 @@ class Draining:
         could transfer to other brokers. At other times it is None."""
         self._backoff = TransferBackoff(reactor)
         self._turns = TransferTurns(self._successor, self._backoff)
-        self._loads: dict[ReplicaId, int] = {}
+        self._loads = Counter[ReplicaId | None]()
         """How many groups each broker leads, to spread transfers evenly. Counted at each scan, and
         raised with each transfer since."""
         self._task = PeriodicTask(reactor, "draining", self._check)
@@ -80,7 +83,7 @@ class Draining:
     @property
     def leads(self) -> int:
         """The number of Raft groups that this broker leads, including the metadata quorum."""
-        return sum(group.node.role is Role.LEADER for group in self._engine.groups.values())
+        return len(self._led())
 
     def connected(self, node: int) -> None:
         """Consider a newly connected peer as a successor, even if it has failed as one before."""
@@ -105,13 +108,25 @@ class Draining:
             self._task.run()
 
     def leave(self, done: Callable[[], None]) -> None:
-        """Drain before a shutdown. `done` runs, possibly at once, when no other replica can take
-        over any of the remaining leaderships, now or after catching up. The caller limits the
-        wait."""
-        self._left = done
+        """Drain before a shutdown. `done` runs when no other replica can take over any of the
+        remaining leaderships, now or after catching up. The caller limits the wait."""
         self._conditions.announce_status(is_stopping=True)
         self.want(True, DrainReason.STOPPING)
-        self._task.run()
+        self._left = done
+        self._check_after(BATCH_US)  # Even a broker that leads nothing must send its status first.
+
+    def obstacles(self) -> dict[int, str]:
+        """During an operator's drain, return why each peer does not take what is still led here."""
+        if DrainReason.REQUESTED not in self._reasons:
+            return {}
+        found = {}
+        for group in self._led()[:MOVES_MAX]:
+            for voter in group.node.progress:
+                if why := obstacle(self._engine, group, voter, LAG_ENTRIES_MAX):
+                    found[voter.node] = why
+                elif voter == group.node.successor or not self._backoff.allows(voter):
+                    found[voter.node] = "it catches up too slowly, as on a full link or a slow disk"
+        return found
 
     def check_soon(self) -> None:
         """If this broker is handing over all its leaderships, make it look for possible transfers
@@ -137,6 +152,12 @@ class Draining:
         how many are under way."""
         self._abort_lost(self._turns.moving)
         self._turns.run(self._search, MOVES_MAX)
+        # On a full link the groups take turns, so a target advances if any of its replicas does.
+        if DrainReason.REQUESTED in self._reasons and DrainReason.STOPPING not in self._reasons:
+            for group in self._turns.moving:
+                target, answers = group.node.successor, self._engine.reachability.answers
+                if target and answers(target) and self._links.advances(target.node):
+                    group.node.extend_transfer(self._reactor.now_us())
         return len(self._turns.moving)
 
     def _search(self) -> list[Group]:
@@ -145,9 +166,9 @@ class Draining:
             return self._turns.moving
         if len(groups) >= MANY_GROUPS:
             self._search_us = now_us + SEARCH_US * len(groups)
-        led = [group for group in groups.values() if group.node.role is Role.LEADER]
+        led = self._led()
         self._abort_lost(led)
-        self._loads = self._load() if led else {}
+        self._loads = Counter([group.node.leader for group in groups.values()])
         return led
 
     def _abort_lost(self, led: list[Group]) -> None:
@@ -164,20 +185,12 @@ class Draining:
         may_lead = self._engine.reachability.may_lead
         return any(
             voter != self._me and may_lead(voter, group.id)
-            for group in self._engine.groups.values()
-            if group.node.role is Role.LEADER
+            for group in self._led()
             for voter in group.node.configuration.voters
         )
 
-    def _load(self) -> dict[ReplicaId, int]:
-        """Count how many Raft groups each broker leads, among the groups that have a replica on
-        this broker."""
-        load: dict[ReplicaId, int] = {}
-        for group in self._engine.groups.values():
-            leader = group.node.leader
-            if leader is not None:
-                load[leader] = load.get(leader, 0) + 1
-        return load
+    def _led(self) -> list[Group]:
+        return [group for group in self._engine.groups.values() if group.node.role is Role.LEADER]
 
     def _electors(self, group: Group) -> Sequence[ReplicaId]:
         """Return the voters whose disks can store a vote in time.
@@ -223,9 +236,9 @@ class Draining:
             away_s = clients_away_us(self._engine, now, voter) // 1_000_000
             failed_us = self._backoff.failed_us(voter)
             just_failed_us = -1 if self._backoff.allows(voter) else failed_us
-            return just_failed_us, away_s, failed_us, self._loads.get(voter, 0)
+            return just_failed_us, away_s, failed_us, self._loads[voter]
 
         chosen = min(able, key=cost, default=None)
         if chosen is not None:
-            self._loads[chosen] = self._loads.get(chosen, 0) + 1
+            self._loads[chosen] += 1
         return chosen

@@ -17,9 +17,10 @@ from partitions.replicas.draining.decision import (
     having,
 )
 from partitions.replicas.draining.hand_over import Draining
-from partitions.replicas.draining.lost_appends import LostAppends
+from partitions.replicas.draining.lost_appends import SUSPECT_AFTER, LostAppends
 from partitions.replicas.draining.slow_broker import SlowBroker
 from partitions.replicas.draining.slow_disk import CHECK_US, SlowDisk
+from partitions.replicas.draining.step_down import StepDowns
 from raftlog.boundary import PeriodicTask
 from raftlog.seams import Reactor
 
@@ -36,6 +37,7 @@ class DrainMonitor:
     disk: SlowDisk
     process: SlowBroker
     appends: LostAppends
+    step_downs: StepDowns
     other_causes: Callable[[], dict[DrainReason, bool]]
     """Whether each of the causes holds that need no detector, such as an operator's request."""
     brokers: Callable[[], Collection[int]]
@@ -60,15 +62,23 @@ class DrainMonitor:
         found = {
             PeerState.DISK_SUSPECT: self.disk.watch.is_suspect,
             PeerState.DISK_STALLS: self.disk.watch.stalls,
-            PeerState.SUSPECT: self.process.is_suspect() or self.appends.is_suspect(),
+            PeerState.SUSPECT: self.process.is_suspect() or self.appends.are_lost(SUSPECT_AFTER),
             PeerState.RECOVERING: self.decision.automatic is not None,
+            PeerState.BAD_LINK: self.is_automatic and bool(self.appends.peers()),
         }
         self.conditions.announce(PeerState(sum(each.value for each in found if found[each])))
         peers = self.conditions.peers()
         if self.disk.watch.is_suspect or having(peers, PeerState.DISK_SUSPECT):
             self.disk.probe()
-        if DrainReason.APPENDS_LOST in self.decision.reasons:
-            self.appends.step_down(having(peers, PeerState.ANY_SUSPECT))
+        if self.is_automatic:
+            self.step_downs.check(having(peers, PeerState.ANY_SUSPECT))
+
+    def end_wait(self) -> None:
+        """Stop draining for the causes that are gone, without the usual wait."""
+        self.disk.watch.end_wait()
+        if self.decision.automatic:
+            self.decision = self.decision._replace(until_us=self.reactor.now_us())
+        self.update()
 
     def update(self) -> None:
         """Decide now whether this broker drains, and begin or end the hand-over."""

@@ -65,6 +65,11 @@ class SyncWatch:
         self.hangs = self.stalls and (self.hangs or waiting_us >= SLOW_AFTER_US)
         return self.is_slow
 
+    def end_wait(self) -> None:
+        """Count a slow disk as fast at once, if its last syncs were."""
+        if self.is_slow and self._since_us is not None and not self._overdue_us:
+            self.is_slow, self._since_us = False, None
+
     def _judge(self, now_us: int, limit_us: int) -> None:
         if self.is_slow:
             differs, wait_us = self.average_us < limit_us // 2, FAST_AFTER_US

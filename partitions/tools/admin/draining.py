@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+from partitions import wire
 from partitions.client import Client, ClientError, Network
 from partitions.errors import ErrorCode
+from partitions.health_causes import HealthCause
 from partitions.tools.admin import quorum
 from partitions.tools.admin.cluster_description import brokers, metadata
 from partitions.tools.admin.configs import BROKER, ConfigOwner, SettingChange, alter, no_broker
+from partitions.tools.admin.connecting import ask
 from partitions.tools.admin.log_dirs import require_all_topics_visible
 from partitions.tools.errors import ClusterUnavailable, Denied
 from partitions.tools.notices import note
 
 LOOK_S = 0.2
+UNDO_LOOKS = 10
+"""After an undo, a broker is asked this often, because it applies the setting a moment later."""
 
 
 class Leaderships(NamedTuple):
@@ -54,6 +59,38 @@ async def set_draining(
     name = "broker.drain.enable"
     change = SettingChange("set", name, "true") if on else SettingChange("unset", name)
     await alter(client, ConfigOwner(BROKER, str(broker)), [change], validate_only=dry_run)
+
+
+async def undo(client: Client, broker: int, *, dry_run: bool = False) -> list[str] | None:
+    """End an operator's drain, and the wait after an automatic one. Return why the broker goes on
+    draining, or None if it does not say."""
+    await set_draining(client, broker, on=False, dry_run=dry_run)
+    if dry_run:
+        return None
+    # If this fails, as with an earlier release, the broker's warnings show that it still drains.
+    await _ask(client, broker, wire.end_drain_wait.EndDrainWaitRequest())
+    causes = HealthCause.DRAINING, HealthCause.DISK_FULL, HealthCause.DISK
+    for _ in range(UNDO_LOOKS):
+        if not (reasons := await warnings_of(client, broker, *causes)):
+            break
+        await client.network.sleep(LOOK_S)
+    return reasons
+
+
+async def warnings_of(client: Client, broker: int, *causes: HealthCause) -> list[str] | None:
+    """Return a broker's health warnings with these causes, or None if it does not respond."""
+    if (said := await _ask(client, broker, wire.describe_health.DescribeHealthRequest())) is None:
+        return None
+    wanted = {cause.value for cause in causes}
+    return [each.message for each in (*said.degradations, *said.warnings) if each.cause in wanted]
+
+
+async def _ask(client: Client, broker: int, request: Any) -> Any:
+    """Return a broker's response to a single attempt, or None if that fails."""
+    if (address := (await client.brokers()).get(broker)) is None:
+        return None
+    said = await ask(client, address, client.timeout_s, lambda one, at: one.request(at, request))
+    return None if isinstance(said, ClientError) else said
 
 
 async def drain(

@@ -60,6 +60,7 @@ from . import describe_transactions as describe_transactions
 from . import describe_user_scram_credentials as describe_user_scram_credentials
 from . import drop_refused as drop_refused
 from . import elect_leaders as elect_leaders
+from . import end_drain_wait as end_drain_wait
 from . import end_quorum_epoch as end_quorum_epoch
 from . import end_txn as end_txn
 from . import end_txn_marker as end_txn_marker

@@ -498,6 +498,9 @@ class FakeServices(BrokerServices):
     def is_connected(self, replica: ReplicaId) -> bool:
         return replica in self.connected
 
+    def has_stopped(self, node: int) -> bool:
+        return False
+
     def has_ended(self, replica: ReplicaId) -> bool:
         return True
 
@@ -563,6 +566,9 @@ class FakeServices(BrokerServices):
 
     def compactions(self, topic_id: bytes) -> list:
         return []
+
+    def end_drain_wait(self):
+        pass
 
     def warnings(self):
         return []

@@ -132,6 +132,7 @@ def _own_requests(m: Any) -> dict[int, Any]:
         21034: lambda: m.ImportRoomStateRequest(topic="t"),
         21010: lambda: m.CancelDelayedRequest(topic="t", offsets=[1]),
         21011: lambda: m.DescribeHealthRequest(),  # noqa: PLW0108
+        21110: lambda: m.EndDrainWaitRequest(),  # noqa: PLW0108
         21101: lambda: m.DescribeGroupActivityRequest(group_id="g"),
         21100: lambda: m.ListClientsRequest(),  # noqa: PLW0108
         21007: lambda: m.ExportScramCredentialsRequest(),  # noqa: PLW0108

@@ -2,22 +2,27 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
 from random import Random
 
 import pytest
 
 from jepsen.simulated.swarm.findings import Findings
-from jepsen.simulated.swarm.lone_faults import PARTITIONS, TOPIC
+from jepsen.simulated.swarm.lone_faults import PARTITIONS, TOPIC, produce
 from jepsen.simulated.swarm.sick_brokers import FAULTS, SickBrokers, SicknessDraw
 from partitions.broker.operations import facts_of
+from partitions.client import ClientError, configs
 from partitions.ops.health import readiness
 from partitions.replicas.draining import decision
 from partitions.replicas.draining.decision import next_wait_us
 from partitions.replicas.draining.lost_appends import LostAppends
 from partitions.replicas.draining.slow_broker import SlowBroker
+from partitions.replicas.draining.step_down import StepDowns
 from partitions.testing.network import US
-from raftlog.metrics.pauses import Pauses
+from partitions.tools.admin import draining
+from raftlog import system
+from raftlog.metrics.pauses import LongPauses, Pauses
 from raftlog.testing.reactor import VirtualReactor
 
 pytestmark = pytest.mark.sim
@@ -35,7 +40,7 @@ def said(story, node, cause):
 
 def anomalies(draw, seed=1):
     findings = Findings()
-    SickBrokers(seed, {}).run(draw, findings)
+    SickBrokers(seed, {}, draw.brokers).run(draw, findings)
     return findings.verdict().anomalies
 
 
@@ -86,7 +91,8 @@ def test_drawn_sicknesses_cause_no_anomaly(seed):
     ("owner", "method", "result", "fault", "nodes", "anomaly"),
     [
         (SlowBroker, "is_starved", False, "starved", (2,), "unavailable-majority"),
-        (LostAppends, "step_down", None, "mtu", (2,), "unavailable-majority"),
+        (StepDowns, "check", None, "mtu", (2,), "unavailable-majority"),
+        (LostAppends, "peers", [], "mtu-link", (1, 2), "wrong-health"),
         (decision, "_may_begin", True, "starved", (1, 2, 3), "flapping-leaders"),
     ],
 )
@@ -181,3 +187,112 @@ def test_a_narrow_link_that_advances_does_not_count():
     story.record_bytes = 10
     story.wait(15)
     assert not story.were_writes_quick(1) and not story.hand_overs
+
+
+def require_all_replicas(story):
+    changes = {TOPIC: {"min.insync.replicas": "3"}}
+    story.cluster.run(configs.alter(story.cluster.client(), configs.ConfigOwnerType.TOPIC, changes))
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize("fault", ["mtu-link", "mtu-tunnel"])
+def test_bad_links_are_named_and_writes_go_on(fault):
+    assert not anomalies(SicknessDraw(fault, (1, 2), 0.3))
+
+
+@pytest.mark.guard
+def test_a_leader_that_has_stepped_down_leads_again_only_when_its_link_works():
+    story = SickBrokers(1, {"leader.imbalance.check.interval.seconds": "5"})
+    require_all_replicas(story)
+    story.drop_large_packets(1, 0, [3], both_ways=False)
+    story.wait(25)
+    assert not leads(story, 1) and story.were_writes_quick(2)
+    terms = story.terms()
+    story.wait(80)
+    assert story.terms() == terms and not story.hand_overs
+    assert "link to broker 2" in said(story, 1, "broken_link")
+    story.cluster.heal()
+    story.wait(70)
+    assert leads(story, 1) and not said(story, 1, "broken_link")
+
+
+@pytest.mark.parametrize(("automatic", "spared"), [("true", []), ("false", [3])])
+def test_nothing_moves_if_nobody_can_meet_the_minimum_or_the_setting_is_off(automatic, spared):
+    story = SickBrokers(1, {"broker.drain.automatic.enable": automatic})
+    require_all_replicas(story)
+    terms = story.terms()
+    story.drop_large_packets(1, 3, spared)
+    story.wait(35)
+    assert "min.insync.replicas" in said(story, 1, "writes_refused")
+    assert "link to broker 2" in said(story, 1, "broken_link") and story.terms() == terms
+
+
+def test_step_downs_that_do_not_help_become_rarer(monkeypatch):
+    story, times = SickBrokers(1, {}), []
+    monkeypatch.setattr("raftlog.Group.step_down", lambda _, now_us, to: times.append(now_us // US))
+    require_all_replicas(story)
+    story.drop_large_packets(1, 0, [3], both_ways=False)
+    story.wait(110)
+    first, second, third = times
+    assert second - first >= 30 and third - second >= 60
+
+
+def test_undo_ends_the_wait_only_when_the_cause_is_gone():
+    story = SickBrokers(1, {})
+    story.starved.add(2)
+    story.wait(25)
+    (reason,) = story.cluster.run(draining.undo(story.cluster.client(), 2))
+    assert "is starved" in reason
+    story.starved.clear()
+    story.wait(7)
+    assert said(story, 2, "draining")
+    assert story.cluster.run(draining.undo(story.cluster.client(), 2)) == []
+    story.wait(4)
+    assert leads(story, 2)
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize(
+    ("reason", "bytes_per_s", "least_s", "most_s"),
+    [("REQUESTED", 200_000, 2, 9), ("REQUESTED", 30_000, 9, 10.2), ("DISK_FULL", 200_000, 1, 1.4)],
+)
+def test_only_an_operators_drain_waits_for_a_full_link(reason, bytes_per_s, least_s, most_s):
+    story = SickBrokers(1, {"raft.max.append.bytes": "16384"})
+    cluster, leader = story.cluster, story.cluster.leader(TOPIC, 0)
+    for peer in cluster.brokers.keys() - {leader.node}:
+        link = cluster.world.network.link(leader.node, peer)
+        link.quality = replace(link.quality, bytes_per_s=bytes_per_s)
+    for _ in range(60):
+        cluster.spawn(write_once(cluster))
+    story.wait(2)
+    node = cluster.replicas(TOPIC, 0)[leader.node].group_handle.node
+    leader.broker.draining.want(True, decision.DrainReason[reason])
+    target, began_us = node.successor, cluster.reactor.now_us()
+    assert cluster.reactor.run_until(lambda: node.successor != target, limit_us=20 * US)
+    assert least_s < (cluster.reactor.now_us() - began_us) / US < most_s
+    story.wait(1)
+    assert ("full link" in said(story, leader.node, "hand_over_stuck")) == (most_s > 10)
+
+
+async def write_once(cluster):
+    with suppress(ClientError):
+        await produce(cluster.client(), 0, 10_000)
+
+
+@pytest.mark.parametrize("controllers", ["", "cpu,cpuacct"])
+@pytest.mark.parametrize("throttled", [25, 26])
+def test_a_cpu_limit_that_throttles_most_periods_is_a_warning(tmp_path, controllers, throttled):
+    pod = tmp_path / "sys/fs/cgroup" / controllers / "pod"
+    pod.mkdir(parents=True)
+    (tmp_path / "proc/self").mkdir(parents=True)
+    (tmp_path / "proc/self/cgroup").write_text(f"3:cpuset:/\n0:{controllers}:/pod/broker\n")
+    reactor = VirtualReactor(1)
+    watch = SlowBroker(reactor.process("broker"), 1)
+    watch.start(LongPauses, lambda: system.cpu_throttling(tmp_path))
+    for look in range(6):
+        (pod / "cpu.stat").write_text(f"nr_periods {50 * look}\nnr_throttled {throttled * look}\n")
+        reactor.run_until(reactor.now_us() + 5 * US)
+    assert any("CPU limit" in each.text for each in watch.warnings()) == (throttled > 25)
+    assert not watch.is_starved() and not watch.is_suspect()
+    reactor.run_until(reactor.now_us() + 25 * US)
+    assert not list(watch.warnings())

@@ -52,6 +52,15 @@ def test_only_a_disk_that_stays_clearly_faster_is_no_longer_slow() -> None:
     assert not disk.runs(FAST_US, FAST_AFTER_US + CHECK_US)
 
 
+def test_an_operator_ends_the_wait_only_of_a_disk_that_is_fast_again() -> None:
+    disk = Disk()
+    disk.runs(SLOW_US, 2 * SLOW_AFTER_US)
+    disk.watch.end_wait()
+    assert disk.runs(FAST_US, CHECK_US)
+    disk.watch.end_wait()
+    assert not disk.watch.is_slow
+
+
 @pytest.mark.parametrize(
     ("slow", "brokers", "may"),
     [(1, 1, False), (1, 2, True), (2, 2, False), (1, 3, True), (2, 3, False), (2, 5, True)],
