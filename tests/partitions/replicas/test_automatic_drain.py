@@ -11,8 +11,9 @@ import pytest
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.lone_faults import PARTITIONS, TOPIC, produce
 from jepsen.simulated.swarm.sick_brokers import FAULTS, SickBrokers, SicknessDraw
+from partitions import wire
 from partitions.broker.operations import facts_of
-from partitions.client import ClientError, configs
+from partitions.client import CONTROLLER, ClientError, configs, topics
 from partitions.ops.health import readiness
 from partitions.replicas.draining import decision
 from partitions.replicas.draining.decision import next_wait_us
@@ -296,3 +297,26 @@ def test_a_cpu_limit_that_throttles_most_periods_is_a_warning(tmp_path, controll
     assert not watch.is_starved() and not watch.is_suspect()
     reactor.run_until(reactor.now_us() + 25 * US)
     assert not list(watch.warnings())
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize("both_ways", [True, False])
+def test_each_partition_moves_to_the_site_that_has_its_majority(monkeypatch, both_ways):
+    """Broker 2 acknowledges another partition of broker 1, and the needed voter 3 is suspect."""
+
+    async def create(client, name, *_):
+        request = topics._creation(client, [name], -1, -1, {})
+        request.topics[0].assignments = [
+            wire.create_topics.CreatableReplicaAssignment(partition_index=number, broker_ids=nodes)
+            for number, nodes in enumerate([[1, 3, 4], [1, 2, 3], [3, 1, 2]])
+        ]
+        await client.request(CONTROLLER, request)
+
+    monkeypatch.setattr("partitions.testing.client.SimClient.create_topic", create)
+    story = SickBrokers(1, {}, 5)
+    for node in (1, 2):
+        story.drop_large_packets(node, 0.5, [1, 2], both_ways=both_ways)
+    story.wait(30)
+    terms = story.terms()
+    story.wait(45)
+    assert story.were_writes_quick(45) and story.terms() == terms and 1 not in story.hand_overs
