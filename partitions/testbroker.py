@@ -180,12 +180,12 @@ class Kafka:
             options.append(f"--schema-registry={self.schema_registry}")
         self._run("apply", os.path.abspath(file), *options)
 
-    def _run(self, *arguments: str) -> None:
+    def _run(self, *arguments: str, or_code: int = 0) -> None:
         """Run `quorate` on these brokers. Raises RuntimeError with its error output if it fails."""
         cluster = f"--bootstrap={self._own_bootstrap}", f"--client-config={self._client_config}"
         command = _command("cli.main", *arguments, *cluster, *OF_CLIENTS)
         done = subprocess.run(command, input=b"", capture_output=True, check=False)
-        if done.returncode:
+        if done.returncode not in (0, or_code):
             raise RuntimeError(done.stderr.decode(errors="replace").strip())
 
     def topics(self) -> set[str]:

@@ -29,6 +29,9 @@ OF_THE_SESSION = (
     "whole session: use only `kafka`, or put `kafka_settings` or `kafka_secure` into pytest's "
     "settings"
 )
+DIFFERS = 7
+"""The exit code of a restore that has all records, but reports a difference. For example, it turns
+retention off for a topic with old timestamps."""
 FURTHER_MAX = 2
 """At most this many clusters with other settings than the session's are kept running."""
 
@@ -209,7 +212,7 @@ class SessionClusters:
             cluster = self.cluster(*wanted, 0 if self.shared_size else self.port)
             if topics:
                 replicas = f"--replication-factor={min(self.shared_size or 1, BROKERS)}"
-                cluster._run("backup", "restore", backup, "--no-store", replicas)
+                cluster._run("backup", "restore", backup, "--no-store", replicas, or_code=DIFFERS)
         if self.setting("kafka_apply"):  # The new cluster's registry needs this name.
             cluster.delete_topics(topics & {"_schemas"})
         if self.shared_size:

@@ -360,7 +360,7 @@ if not is_controller:
     client = admin.AdminClient(CLUSTER)
     client.create_topics([admin.NewTopic("early", 2)])["early"].result(60)
     producer = Producer(CLUSTER | {"enable.idempotence": True})
-    producer.produce("early", "first", partition=1)
+    producer.produce("early", "first", partition=1, timestamp=1000)  # older than the retention
     assert producer.flush(60) == 0
 """
 SHOWS_THE_PORT = """
