@@ -22,7 +22,7 @@ from jepsen.checkers.coverage import CUT, READ_BACK, TIERING, UPLOADED, doubt_ti
 from jepsen.checkers.transactions.isolation import MODELS
 from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Unsuitable
-from jepsen.faults import FAULTS, evidence, inconclusive, kind_of, prepare
+from jepsen.faults import evidence, inconclusive, kind_of, prepare
 from jepsen.faults.clients import CLIENT_FAULTS, NOT_SEPARATE
 from jepsen.histories import files
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
@@ -50,9 +50,6 @@ NEEDED: Final = {"workload", "system", "faults", "seed", "ended", "verdict"}
 RESULTS: Final = "results.json"
 REPORT: Final = "report.html"
 LATEST: Final = "latest"
-NO_FAULT: Final = inconclusive.NO_FAULT
-NO_EFFECT: Final = inconclusive.NO_EFFECT
-NO_EFFECT_SEEN: Final = inconclusive.NO_EFFECT_SEEN
 ADMINISTRATION: Final = "administration"
 """Under this key, a simulation's statistics (`Verdict.figures`) count the administrative requests
 of each kind that the cluster accepted and that had something to do."""
@@ -236,26 +233,17 @@ def _refusal(adapter: type[System], fault: str) -> str:
     return adapter.refuses(fault.partition(":")[0]) if hasattr(adapter, "refuses") else ""
 
 
-def _needs_partition(plan: LivePlan, system: System) -> bool:
-    """Return whether a run that asks for partitions cannot be valid without one.
-
-    `test-all` has no way to select faults, so it does without one that the adapter forbids.
-    """
-    is_excused = FAULTS.keys() <= set(plan.faults) and _refusal(type(system), "partition")
-    return has_network(plan, system) and not is_excused
-
-
 def _doubt_faults(verdict: Verdict, faults: Sequence[str]) -> None:
     """Mark the verdict as unknown if the faults have tested too little, for example because none
     was injected or none had an effect."""
     figures = verdict.figures
     effects = {row["had_effect"] for row in figures.get(evidence.EFFECTS, ())}
     if faults and set(faults) <= set(figures.get(inconclusive.NOT_INJECTABLE, ())):
-        verdict.doubt(NO_FAULT)
+        verdict.doubt(inconclusive.NO_FAULT)
     elif faults and not effects and not figures.get("availability"):
         verdict.doubt(inconclusive.NONE_INJECTED)
     elif effects and True not in effects:
-        verdict.doubt(NO_EFFECT_SEEN if None in effects else NO_EFFECT)
+        verdict.doubt(inconclusive.NO_EFFECT_SEEN if None in effects else inconclusive.NO_EFFECT)
     for reason in figures.get(inconclusive.UNTESTED, ()):
         verdict.doubt(reason)
 
@@ -329,7 +317,9 @@ def _run(
             run.go(watch)
             run.record(INFO, NEMESIS, (RUN, "done"))
             seen = run.figures()
-            if "partition" in left_out and _needs_partition(options.plan, system):
+            # An adapter that refuses partitions has not put its network in the suite's hands.
+            owns_network = has_network(plan, system) and not _refusal(adapter, "partition")
+            if owns_network and "partition" in left_out:
                 seen.setdefault(inconclusive.UNTESTED, []).append(inconclusive.CANNOT_PARTITION)
             if isinstance(system, Quorate) and system.tiered:
                 seen[TIERING] = dict(zip((UPLOADED, READ_BACK), system.tiering(), strict=True))

@@ -14,6 +14,8 @@ WORDS: Final = {True: "valid", False: "INVALID", None: "unknown"}
 """The word that reports show for each value of `Verdict.valid`."""
 COLOURS: Final = {OK: "#4493f8", FAIL: "#e5399b", INFO: "#f59e0b"}
 """Operations have the colours of Jepsen's plots: ok is blue, fail is pink, and info is orange."""
+SHOWN_ELSEWHERE: Final = ("availability", "effects", "no effect", "untested")
+LISTED_MAX: Final = 10
 
 
 def word(results: Mapping[str, Any]) -> str:
@@ -33,6 +35,16 @@ def badge(results: Mapping[str, Any]) -> Element:
     said = word(results)
     counts = results["ended"] and not results.get("mutants")
     return element("span", said, class_=f"word {said if counts else 'unended'}")
+
+
+def summary(figures: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the statistics that stand beside a verdict, in the terminal and in the report."""
+    shown = {name: value for name, value in figures.items() if name not in SHOWN_ELSEWHERE}
+    if len(unread := shown.get("never-read", ())) > LISTED_MAX:
+        shown["never-read"] = f"{len(unread):,} elements; --output json lists them"
+    elif unread:  # A bare number would look like a count.
+        shown["never-read"] = ", ".join(f"element {each}" for each in unread)
+    return shown
 
 
 def availability(row: Mapping[str, Any]) -> dict[str, Any]:

@@ -9,6 +9,7 @@ from itertools import starmap
 from typing import Any, Final
 from xml.etree.ElementTree import Element
 
+from jepsen.faults.schedule import DEFAULT_FAULTS
 from jepsen.faults.words import described
 from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import INVOKE, NEMESIS, Op
@@ -16,13 +17,10 @@ from jepsen.reports import anomalies, losses, moments, offsets, timeline
 from jepsen.reports.fault_windows import FaultWindow, windows
 from jepsen.reports.markup import brief, element, page, table
 from jepsen.reports.moments import HistoryLine, HistoryMoment
-from jepsen.reports.outcomes import COLOURS, availability, badge, legend
+from jepsen.reports.outcomes import COLOURS, availability, badge, legend, summary
 from jepsen.reports.performance import LINE, LOST, Performance
 from jepsen.workloads import odd_values
 
-TABLES: Final = ("availability", "effects", "no effect", "untested")
-"""The report's header omits these entries of a run's statistics (`Verdict.figures`), because the
-report shows their content elsewhere."""
 _KEY: Final = re.compile(r"key (.*?): ")
 """Matches the start of an anomaly's explanation that is about one key, and captures the key."""
 EFFECTS: Final = {True: "yes", False: "no effect", None: "not checked"}
@@ -58,7 +56,7 @@ def command(results: Mapping[str, Any]) -> str:
         "workload": results["workload"],
         **({"consistency-model": model} if (model := results.get("consistency_model")) else {}),
         "nodes": results["nodes"],
-        "nemesis": ",".join(results["faults"]) or "none",
+        **_nemesis(results),
         **({"links": results["links"]} if results["links"] else {}),
         **_length(results),
         "seed": results["seed"],
@@ -73,6 +71,13 @@ def command(results: Mapping[str, Any]) -> str:
     given += [("system-option", f"{k}={v}") for k, v in results.get("system_options", {}).items()]
     words = (word for name, value in given for word in (f"--{name}", str(value)))
     return shlex.join(["quorate", "jepsen", "run", *words, *machines])
+
+
+def _nemesis(results: Mapping[str, Any]) -> dict[str, str]:
+    """Select the faults as the run did. Naming them would force each one into the schedule."""
+    if results.get("are_named", True):
+        return {"nemesis": ",".join(results["faults"]) or "none"}
+    return {} if tuple(results["faults"]) == DEFAULT_FAULTS else {"nemesis": "all"}
 
 
 def _length(results: Mapping[str, Any]) -> dict[str, str]:
@@ -91,7 +96,7 @@ def _head(results: Mapping[str, Any]) -> Iterator[Element]:
         *([("file", results["file"])] if "file" in results else run),
         *([] if results.get("has_times", True) else [("times", "none: each line counts as 1 µs")]),
         *([("reason", results["reason"])] if results.get("reason") else []),
-        *((name, _figure(value)) for name, value in figures.items() if name not in TABLES),
+        *((name, _figure(value)) for name, value in summary(figures).items()),
     ]
     yield element(
         "table",

@@ -260,6 +260,34 @@ def test_junit_has_the_runs_of_test_all_up_to_one_that_breaks_off(
     ]
 
 
+class ForeignNetwork(TellingSystem):
+    kinds = frozenset(["register"])
+
+    @classmethod
+    def refuses(cls, fault: str) -> str:
+        return "" if fault == "kill" else "it is not ours"
+
+
+@pytest.mark.usefixtures("run")
+@pytest.mark.parametrize("words", ["run", "run --nemesis kill,partition", "test-all"])
+def test_a_refused_partition_is_only_noted_and_the_report_repeats_the_plan(
+    quorate: Runner, monkeypatch: pytest.MonkeyPatch, words: str
+) -> None:
+    def plan_of(*arguments: str) -> dict[str, object]:
+        result = quorate(*arguments)
+        assert result.code == 0, result.out
+        assert "no partition was tested: it is not ours" in result.err
+        results = json.loads(Path("store/latest/results.json").read_bytes())
+        return results | {"verdict": None, "client_nodes": None}
+
+    monkeypatch.setitem(SYSTEMS, "memory", ForeignNetwork)
+    monkeypatch.setattr(runner, "Processes", ForeignNetwork)
+    first = plan_of("jepsen", *words.split(), "--system=memory", "--seed=1")
+    report = Path("store/latest/report.html").read_text(encoding="utf-8")
+    (again,) = re.findall("<code>quorate (jepsen run .*?)</code>", report)
+    assert plan_of(*again.split()) == first
+
+
 def test_a_run_that_fails_fast_ends_before_its_time(
     run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:

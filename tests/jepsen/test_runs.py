@@ -57,21 +57,27 @@ def test_what_cannot_be_done_to_links_is_left_out_and_named() -> None:
     )
 
 
-@pytest.mark.parametrize("nodes", [1, 3])
-def test_several_nodes_that_cannot_be_partitioned_are_not_valid(tmp_path, monkeypatch, nodes):
+@pytest.mark.parametrize(
+    ("nodes", "refusal", "is_needed"), [(3, "", True), (1, "", False), (3, "not ours", False)]
+)
+def test_a_partition_is_needed_where_the_suite_owns_the_network(
+    tmp_path, monkeypatch, nodes, refusal, is_needed
+):
     class Unbreakable(MemorySystem):
         @classmethod
         def refuses(cls, fault):
-            return "never" if fault == "partition" else ""
+            return refusal if fault == "partition" else ""
 
         def start(self):
             self.nodes = range(1, nodes + 1)
             super().start()
 
     monkeypatch.setitem(SYSTEMS, "memory", Unbreakable)
+    for name, kind in KINDS.items():
+        monkeypatch.setitem(KINDS, name, kind._replace(missing=lambda: "not on this machine"))
     options = OPTIONS._replace(plan=LivePlan(["kill", "partition"], 0.1, seed=1, pace=50))
     verdict = runs.make(options, runs.new_directory(tmp_path, options), lambda _: None)
-    assert (inconclusive.CANNOT_PARTITION in verdict.doubts()) == (nodes > 1)
+    assert (inconclusive.CANNOT_PARTITION in verdict.doubts()) == is_needed
 
 
 def test_a_single_node_can_be_cut_off_from_its_clients() -> None:

@@ -21,7 +21,7 @@ from cli.commands.jepsen.suite import (
     model_option,
     mutant_option,
     store_option,
-    tell_no_effect,
+    tell_untested,
 )
 from cli.input.paths import InputFile
 from cli.input.values import Seconds
@@ -143,8 +143,8 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
     default="kill,pause,partition,slow,loss",
     show_default=True,
     help="Faults to inject, separated by commas. They are picked at random, and each one that you "
-    "name occurs at least once. `none` injects no faults. `partition:ring` always injects "
-    "that kind of partition.",
+    "name occurs at least once. `none` injects no faults, and `all` picks from all faults as "
+    "`test-all` does. `partition:ring` always injects that kind of partition.",
 )
 @click.option(
     "--links",
@@ -156,8 +156,7 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
 @client_config_option
 @start_timeout_option
 @time_limit_option(
-    help="Seconds of random faults. Named faults that have not occurred by then are injected "
-    "afterwards."
+    help="Seconds of random faults. A first partition, and faults that chance left out, add to it."
 )
 @click.option(
     "--each",
@@ -232,7 +231,8 @@ def run(
         _faults(nemeses), time_limit, seed, clients, rate, each_s, fail_fast, pace, start_timeout_s
     )
     source = click.get_current_context().get_parameter_source("nemeses")
-    plan = replace(plan, are_named=source is not click.core.ParameterSource.DEFAULT)
+    if source is click.core.ParameterSource.DEFAULT or nemeses == "all":
+        plan = replace(plan, are_named=False)
     options = _options(system, system_options, workload, plan, nodes)
     if model is None and (reason := _too_strict(options)):
         raise click.UsageError(f"{reason}. To run it anyway, add --consistency-model serializable.")
@@ -296,8 +296,10 @@ def _too_strict(options: RunOptions) -> str:
 
 
 def _faults(names: str) -> Sequence[str]:
-    from jepsen.faults import new_fault
+    from jepsen.faults import FAULTS, new_fault
 
+    if names == "all":
+        return list(FAULTS)
     found = [name for name in names.split(",") if name != "none"]
     for name in found:
         try:
@@ -331,7 +333,7 @@ def _named(anomalies: Mapping[str, int]) -> str:
 @machine_options
 @client_config_option
 @start_timeout_option
-@time_limit_option(help="Seconds for each run.")
+@time_limit_option(help="Seconds of random faults in each run.")
 @click.option(
     "--seed", type=int, help="Seed of the first run; the others count up from it. [default: random]"
 )
@@ -366,7 +368,7 @@ def test_all(
         verdict = _make(options, directory, lambda progress: None, results)
         row = {"system": options.system, "workload": options.workload, "seed": options.plan.seed}
         note(f"{row['system']}, {row['workload']}, seed {row['seed']}: {WORDS[verdict.valid]}")
-        tell_no_effect(verdict)
+        tell_untested(verdict)
         verdicts.append(verdict)
         effects = [each["had_effect"] for each in verdict.figures.get("effects", ())]
         counts = {"injected": len(effects), "no_effect": effects.count(False)}
@@ -388,7 +390,6 @@ def _all_runs(
     declares is passed to all of them, so that it is reported as unknown.
     """
     from jepsen import runs
-    from jepsen.faults import FAULTS
     from jepsen.live.runner import LivePlan
     from jepsen.options import declared
     from jepsen.systems import SYSTEMS
@@ -399,7 +400,7 @@ def _all_runs(
     for system in systems:
         own = {name: text for name, text in given.items() if name in {*known[system], *unknown}}
         for workload in runs.workloads_of(system):
-            plan = LivePlan(list(FAULTS), time_limit, seed + len(found), are_named=False)
+            plan = LivePlan(_faults("all"), time_limit, seed + len(found), are_named=False)
             options = _options(system, own, workload, plan, nodes)
             if reason := _too_strict(options):
                 note(f"left out: {reason}")

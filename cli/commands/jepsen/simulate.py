@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from cli.commands.jepsen.suite import CODES, choice, mutant_option, store_option, tell_no_effect
+from cli.commands.jepsen.suite import CODES, choice, mutant_option, store_option, tell_untested
 from cli.input.param_type import ParamType
 from cli.input.values import Seconds
 from cli.shared_options import output_option
@@ -172,7 +172,7 @@ def _watched(
         if outcome.history and failed < KEPT_MAX:
             _keep(outcome, store)
         if count == 1:
-            tell_no_effect(outcome.verdict)
+            tell_untested(outcome.verdict)
         if not outcome.verdict.valid:
             failed += 1
             _explain(outcome, shrink_it=failed == 1)

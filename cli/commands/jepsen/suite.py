@@ -18,7 +18,6 @@ if TYPE_CHECKING:
     from jepsen.checkers.verdict import Verdict
 
 VALID, INVALID, UNKNOWN, BAD_ARGUMENTS, CRASH = 0, 1, 2, 254, 255
-LISTED_MAX = 10
 CODES: Final = {True: VALID, False: INVALID, None: UNKNOWN}
 METAVAR_MAX: Final = 200
 """`--help` lists an option's choices only if they take fewer characters than this. Longer lists
@@ -137,27 +136,24 @@ def check_model(workload: str, model: str | None) -> None:
         raise click.BadParameter(str(error), param_hint="'--consistency-model'") from error
 
 
-def tell_no_effect(verdict: Verdict) -> None:
-    """Print a note for each injected fault that had no effect on the system."""
+def tell_untested(verdict: Verdict) -> None:
+    """Print a note if the network could not be cut, and one for each fault without an effect."""
+    if reason := verdict.figures.get("not injectable", {}).get("partition"):
+        note(f"no partition was tested: {reason}")
     for sentence in verdict.figures.get("no effect", ()):
         note(f"no effect: {sentence}")
 
 
 def emit_verdict(output: str, path: Path, verdict: Verdict, report: Path | None = None) -> None:
     from jepsen.reports.anomalies import told
-    from jepsen.reports.outcomes import WORDS, availability
+    from jepsen.reports.outcomes import WORDS, availability, summary
 
-    figures = dict(verdict.figures)
-    if output != "json" and (rows := figures.pop("availability", None)):
-        emit_rows(output, [availability(row) for row in rows], AVAILABILITY)
+    figures = verdict.figures
     if output != "json":
-        tell_no_effect(verdict)
-        shown_elsewhere = "effects", "no effect", "untested"
-        figures = {name: it for name, it in figures.items() if name not in shown_elsewhere}
-        if len(unread := figures.get("never-read", ())) > LISTED_MAX:
-            figures["never-read"] = f"{len(unread):,} elements; --output json lists them"
-        elif unread:
-            figures["never-read"] = ", ".join(f"element {each}" for each in unread)
+        if rows := figures.get("availability"):
+            emit_rows(output, [availability(row) for row in rows], AVAILABILITY)
+        tell_untested(verdict)
+        figures = summary(figures)
     record = {
         "verdict": WORDS[verdict.valid],
         **figures,

@@ -97,6 +97,14 @@ def test_it_says_how_to_repeat_the_run() -> None:
     ) in text
 
 
+@pytest.mark.parametrize(
+    ("unread", "said"), [([], "none"), ([1272], "element 1272"), ([*range(11)], "11 elements")]
+)
+def test_an_unread_element_does_not_look_like_a_count(unread, said) -> None:
+    verdict = Verdict(True, figures={"never-read": unread})
+    assert f"never-read{said}" in page("set", [], verdict).text
+
+
 def test_nothing_in_a_history_becomes_markup() -> None:
     evil = "</title></style></svg><script>alert(1)</script>\x00\ud800"
     ops = [

@@ -9,6 +9,7 @@ import pytest
 from jepsen import runs
 from jepsen.clients.client import Unsuitable
 from jepsen.faults import FAULTS
+from jepsen.faults.inconclusive import NO_EFFECT_SEEN
 from jepsen.live.runner import LivePlan
 from jepsen.systems.kafka_clients import KafkaClients
 from partitions.client import topics
@@ -110,7 +111,7 @@ def test_a_running_cluster_is_left_as_it_was_found(kafka, tmp_path, workload) ->
     options = runs.RunOptions(NAME, workload, plan, nodes=1, system_options=given)
     verdict = runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
     assert (verdict.anomalies, verdict.figures.get("left behind")) == ({}, None), verdict
-    assert set(verdict.doubts()) <= {runs.NO_EFFECT_SEEN}, "the commands only write to a file"
+    assert set(verdict.doubts()) <= {NO_EFFECT_SEEN}, "the commands only write to a file"
     assert verdict.figures["not injectable"].keys() == {"partition", "kill"}
     assert (tmp_path / "done").read_text().split("\n") == [
         "fault 1",
