@@ -381,10 +381,9 @@ class LiveRun(RunContext):
         # have cut it short, or another fault may have taken its nodes down first.
         if found.had_effect is not False or not self._is_random:
             self._missing.pop(fault, None)
-        if kind == "partition" and found.had_effect and not self._is_random:
-            shape = whom[0]
-            if shape not in OF_CLIENTS:
-                self._lacks_partition = False
+        cuts_only_peers = kind == "partition" and whom[0] not in OF_CLIENTS
+        if cuts_only_peers and found.had_effect and not self._is_random:
+            self._lacks_partition = False
 
     async def _takes_writes(self) -> None:
         self._wrote = trio.Event()

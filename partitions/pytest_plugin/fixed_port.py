@@ -20,6 +20,7 @@ from .clusters import SessionClusters
 from .overrides import setting_help
 
 PORT_HELP = "A fixed port on localhost for the session's Kafka brokers, which then always start."
+START_ERRORS = TypeError, ValueError, RuntimeError, pytest.UsageError, pytest.fail.Exception
 ONE_WORKER = (
     "kafka_port: {} workers of xdist cannot share port {}, because each has its own brokers: run "
     "with `-n 0`, or use `kafka.bootstrap` in place of a fixed port"
@@ -39,13 +40,7 @@ class FixedPort:
     def _holding_errors(self) -> Iterator[None]:
         try:
             yield
-        except (
-            TypeError,
-            ValueError,
-            RuntimeError,
-            pytest.UsageError,
-            pytest.fail.Exception,
-        ) as error:
+        except START_ERRORS as error:
             self._error = f"kafka_port: {error}"
 
     def _raise_error(self) -> None:
