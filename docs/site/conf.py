@@ -22,6 +22,8 @@ from sphinx.ext.napoleon.docstring import GoogleDocstring
 from raftlog import __version__
 
 HERE = Path(__file__).resolve().parent
+GENERATED = ("Alias for field number", "Create new instance of")
+"""How the docstrings begin that Python gives to named tuples. They tell a reader nothing."""
 
 project = "quorate"
 release = __version__
@@ -123,7 +125,7 @@ def adapt_docstring(
     The docstrings of modules are left out, because they describe the source for contributors.
     PySyncObj's own docstrings are not valid markup, and are shown as they are written.
     """
-    if kind == "module":
+    if kind == "module" or "".join(lines).startswith(GENERATED):
         lines.clear()
     if any(line.lstrip().startswith(":param ") for line in lines):
         lines[:] = ["::", "", *(f"    {line}" for line in lines)]
