@@ -89,7 +89,9 @@ class Event(NamedTuple):
     value: bytes | None
     """The new value, or None if the key was deleted."""
     revision: int
+    """The revision in which the change happened."""
     current: KeyValue | None
+    """The key's new version, or None if it was deleted."""
     previous: KeyValue | None
     """The key's previous version, if there was one."""
 
