@@ -134,6 +134,8 @@ def adapt_docstring(
         if token.type == "code_block" and token.map:
             start = token.map[0]
             lines[start:start] = [".. code-block:: python", ""]
+    # reStructuredText needs an escaped space between a name and its plural, as in `Ready`s.
+    lines[:] = [re.sub(r"(`\w+`)s\b", r"\1\\ s", line) for line in lines]
     if "Args:" in lines:
         lines[:] = GoogleDocstring(lines).lines()
 
