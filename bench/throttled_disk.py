@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import os
 import tempfile
-from contextlib import ExitStack
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
 from pathlib import Path
+
+from confluent_kafka import OFFSET_END, Consumer, TopicPartition
 
 from bench.cluster import running
 from bench.goals.brokers import LARGE
@@ -39,5 +43,24 @@ def _share(partitions: int, settings: dict[str, str]) -> float:
             stack.enter_context(limited(directory, cluster.pids, "write", BYTES_PER_SECOND))
         except OSError as error:
             raise Unsuitable(f"cannot throttle the disk with cgroups: {error}") from error
-        per_second = java_records_per_second(cluster.bootstrap, "throttled", RECORDS)
-    return per_second * LARGE / BYTES_PER_SECOND
+        return _records_per_second(cluster.bootstrap, partitions) * LARGE / BYTES_PER_SECOND
+
+
+def _records_per_second(bootstrap: str, partitions: int) -> float:
+    """Return how fast the end offsets grow after the warm-up.
+
+    The producer's own figure is too low: its clock starts while 32 MiB of warm-up are buffered.
+    """
+    samples = []
+    ends = [TopicPartition("throttled", number, OFFSET_END) for number in range(partitions)]
+    reader = Consumer({"bootstrap.servers": bootstrap, "group.id": "bench"})
+    with closing(reader), ThreadPoolExecutor(1) as pool:
+        producer = pool.submit(java_records_per_second, bootstrap, "throttled", RECORDS)
+        while not producer.done():
+            time.sleep(0.5)
+            stored = sum(each.offset for each in reader.offsets_for_times(ends, 30))
+            if RECORDS <= stored < 2 * RECORDS:
+                samples.append((time.monotonic(), stored))
+        producer.result()
+    (began, first), (ended, last) = samples[0], samples[-1]
+    return float(last - first) / (ended - began)
