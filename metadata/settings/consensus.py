@@ -73,7 +73,8 @@ CONSENSUS: tuple[ConfigDef, ...] = (
         "Batches of a partition that arrive together and have at least this size bypass the "
         "write-ahead log: they are written only to their segment, which costs one more sync. The "
         "threshold rises if many partitions have such batches. With 0, all batches go through the "
-        "write-ahead log. Needs feature level 6.",
+        "write-ahead log. Unless this is set, the broker lowers the threshold to 8 KiB while the "
+        "disk's throughput limits writes. Needs feature level 6.",
         kafka=False,
     ),
     ConfigDef(
