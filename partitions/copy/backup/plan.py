@@ -300,10 +300,8 @@ async def _named(
                 repository, earlier, RestoreSelection(skips_damage=skips_damage), plan.differences
             )
             assert point is not None
-            when, why = (
-                iso(point.description.taken_ms),
-                "left out" if deleted.is_left_out else "deleted",
-            )
+            when = iso(point.description.taken_ms)
+            why = "left out" if deleted.is_left_out else "deleted"
             plan.notices.append(f"{deleted.name} was {why}; it is restored as of {when}")
             for topic in point.description.topics:
                 if topic.id == deleted.id:
@@ -319,14 +317,11 @@ def copy_in(
     """Return where the backup stores a partition's records according to a recovery point, and their
     offset range. Return None if the recovery point lacks that partition."""
     copies = point.copies.get(topic_partition.topic_id, []) if point else []
-    if (
-        point is None
-        or topic_partition.partition >= len(copies)
-        or not (copy := copies[topic_partition.partition])
-    ):
+    number = topic_partition.partition
+    if point is None or number >= len(copies) or not (copy := copies[number]):
         return None
     (topic,) = [each for each in point.description.topics if each.id == topic_partition.topic_id]
-    span = topic.partitions[topic_partition.partition]
+    span = topic.partitions[number]
     return (copy, span) if span else None
 
 
@@ -530,6 +525,13 @@ def _groups(
         names = {plan.origins[topic_id].topic.name for topic_id in ids}
         for group in point.description.groups:
             own = [each for each in group.offsets if each.topic_id in ids]
+            if group.is_share:
+                for topic_id in sorted({each.topic_id for each in own}):
+                    # The target cannot tell that these partitions were added after the point, so
+                    # without offsets the group would skip their records.
+                    count = len(plan.origins[topic_id].topic.partitions)
+                    for at, span in islice(by_id[topic_id].spans(), count, None):
+                        own.append(CopiedOffset(topic_id, at.partition, span.start if span else 0))
             if own or group.name in names or not choice.topics:
                 known = found.get(group.name)
                 offsets = [*(known.offsets if known else ()), *_within(plan, group, own, by_id)]

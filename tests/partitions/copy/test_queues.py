@@ -18,7 +18,7 @@ from partitions.copy.model import DELIVERY_COUNTS, OffsetSpan
 from partitions.records import Record
 from partitions.tools.admin.queues.lookup import ShareQueue
 from partitions.tools.admin.queues.replay import Replay
-from tests.partitions.copy.kit import Site, mutate
+from tests.partitions.copy.kit import Site, mutate, pause
 
 PLACE = TopicPartition("t", 0)
 ACCEPT = 1
@@ -52,6 +52,22 @@ def test_a_restore_names_what_a_queue_loses(accepted, start, differences, has_co
     assert restore.differences == differences
     assert (DELIVERY_COUNTS in restore.plan.notices) == has_counts
     assert site.run(progress.positions(site.new, "q", GroupProtocol.SHARE))[PLACE].offset == start
+
+
+def test_a_restore_between_points_skips_nothing_in_a_partition_added_between_them():
+    site, added = Site(), TopicPartition("t", 1)
+    site.run(work(site, (0, 1, 2, 3)))
+    site.run(offsets.commit(site.old, "consumers", {PLACE: 4}))
+    site.run(site.backup())
+    site.run(topics.grow(site.old, "t", 2))
+    site.run(site.write("t", b"e", b"f", partition=1))
+    time_ms = site.now_ms()
+    site.run(pause(site.old, 1))
+    site.run(site.backup())
+    assert site.run(site.restore(time_ms=time_ms)).differences == []
+    found = site.run(progress.positions(site.new, "q", GroupProtocol.SHARE))
+    assert {at: each.lag for at, each in found.items()} == {PLACE: 0, added: 2}
+    assert site.run(progress.positions(site.new, "consumers")).keys() == {PLACE}
 
 
 def test_a_promotion_names_it_too():
