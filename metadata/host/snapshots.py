@@ -169,7 +169,7 @@ def _warn_of_bump(revision: int) -> None:
     if revision >= LONG_REVISION:
         log.warning(
             "the snapshot's revisions are already too long for Lua's clients: restore an earlier "
-            "snapshot, or copy the keys to a new store with `etcdctl make-mirror`"
+            "snapshot, or copy the keys with `etcdctl make-mirror`, which drops leases and users"
         )
 
 

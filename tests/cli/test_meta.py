@@ -264,3 +264,13 @@ def test_a_restored_store_is_served_until_sigterm(meta: Meta, tmp_path: Path) ->
     assert meta(*restore).code == ExitCode.PRECONDITION
     with served(new, address):
         assert meta("get", "saved", "-a", address).out == "yes"
+
+
+def test_a_restore_with_a_bump_keeps_revisions_short(meta: Meta, tmp_path: Path) -> None:
+    saved = meta.json("put", "saved", "yes")["revision"]
+    file, new, address = str(tmp_path / "file"), tmp_path / "new", free_address()
+    meta("snapshot", "save", file)
+    done = meta("snapshot", "restore", file, "-d", str(new), "-a", address, "--bump-revision=1000")
+    assert done.code == ExitCode.OK and "lock tokens can repeat" in done.err
+    with served(new, address):
+        assert meta.json("put", "next", "yes", "-a", address)["revision"] == saved + 1001
