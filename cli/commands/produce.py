@@ -387,15 +387,14 @@ def reader(
 def _warn_of_seconds(records: Iterator[Outgoing]) -> Iterator[Outgoing]:
     """Pass the records on, and warn of the first whose timestamp is evidently in seconds."""
     for number, record in enumerate(records, 1):
+        yield record
         if record.timestamp_ms in EVIDENT_SECONDS:
             note(
                 f"quorate: warning: the timestamp of record {number} seems to be in seconds: "
                 f"{record.timestamp_ms} milliseconds is {iso(record.timestamp_ms)}, so retention "
                 "may delete the record at once. Multiply such timestamps by 1000"
             )
-            yield record
             break
-        yield record
     yield from records
 
 

@@ -244,7 +244,8 @@ def _number(found: dict[str, Any], name: str, default: int, most: int) -> int:
     if number is None:
         return default
     if type(number) is not int or not 0 <= number <= most:
-        raise ValueError(f"{name}: a whole number from 0 to {most} is expected")
+        form = "without quotes or a decimal point"
+        raise ValueError(f"{name}: a whole number from 0 to {most} is expected, {form}")
     return number
 
 

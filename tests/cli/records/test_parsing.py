@@ -97,6 +97,8 @@ def test_lines_of_json() -> None:
         ('{"key": {"hex": "zz"}}', "line 1"),
         ('{"headers": [["a"]]}', "headers"),
         ('{"partition": -1}', "partition"),
+        ('{"partition": "1"}', "without quotes"),
+        ('{"timestamp_ms": 1800000000000.0}', "decimal point"),
         ('{"timestamp_ms": true}', "timestamp_ms"),
         ("[" * 100_000, "line 1"),
     ],
