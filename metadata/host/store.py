@@ -121,6 +121,7 @@ class Store(AuthMethods):
         """Read keys in order: those with a prefix, those from `start` to before `end`, or all.
 
         A `limit` of 0 means no limit. `revision` and `max_age` work as in `get`.
+        With `keys_only`, the values in the result are empty.
         """
         wanted = Range(
             *_readable(*span(None, prefix, start, end)),
