@@ -10,7 +10,7 @@ from jepsen.simulated.swarm.findings import CHECKED, Findings
 from jepsen.simulated.swarm.stops import StopScript
 from jepsen.simulated.swarm.tight_repair import TightRepair
 from metadata.cluster.reconciling.repair_space import RepairSpace
-from partitions.replicas import draining
+from partitions.replicas.draining import hand_over
 from partitions.replicas.draining.conditions import BrokerConditions
 from partitions.replicas.redundancy import Redundancy
 
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.sim
 MUTANTS = {
     ("disk-full",): (BrokerConditions, "announce_status", lambda *given, **named: None),
     ("disk-low", "disk-low"): (Redundancy, "_takes_writes", lambda *given: True),
-    ("disk-low", "drained"): (draining, "WELL", None),
+    ("disk-low", "drained"): (hand_over, "WELL", None),
     ("moved", "moved"): (Redundancy, "_split", lambda *given: ()),
 }
 

@@ -7,7 +7,7 @@ from importlib import import_module
 
 import pytest
 
-from partitions.replicas import draining
+from partitions.replicas.draining import hand_over
 from raftlog.engine.network import links
 from raftlog.testing.thresholds import declared, replaced, sources
 
@@ -18,8 +18,8 @@ def test_a_value_is_replaced_in_its_copies_too_and_comes_back() -> None:
     (many,) = [each for each in declared(*PACKAGES) if each.name == "MANY_GROUPS"]
     usual = links.MANY_GROUPS
     with pytest.raises(KeyError, match=r"\(1, 1\)"), replaced({many: 1}):
-        raise KeyError((links.MANY_GROUPS, draining.MANY_GROUPS))
-    assert (usual, usual) == (links.MANY_GROUPS, draining.MANY_GROUPS)
+        raise KeyError((links.MANY_GROUPS, hand_over.MANY_GROUPS))
+    assert (usual, usual) == (links.MANY_GROUPS, hand_over.MANY_GROUPS)
 
 
 def test_every_declaration_is_found_and_has_smaller_values() -> None:
