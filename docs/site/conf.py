@@ -13,20 +13,19 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
+import quorate
 from markdown_it import MarkdownIt
 from pygments.lexers.special import TextLexer
 from sphinx.addnodes import document, pending_xref
 from sphinx.application import Sphinx
 from sphinx.ext.napoleon.docstring import GoogleDocstring
 
-from raftlog import __version__
-
 HERE = Path(__file__).resolve().parent
 GENERATED = ("Alias for field number", "Create new instance of")
 """How the docstrings begin that Python gives to named tuples. They tell a reader nothing."""
 
 project = "quorate"
-release = __version__
+release = quorate.__version__
 extensions = ["myst_parser", "sphinx.ext.autodoc"]
 root_doc = "docs/README"
 include_patterns = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "bench/README.md", "docs/**.md"]
