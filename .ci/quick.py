@@ -1,104 +1,82 @@
-"""Run ruff, mypy and the unit tests that belong to the changed files.
+"""Run ruff, mypy, and for a minute the unit tests that are most likely to notice the changes.
 
 Usage: quick.py [COMMIT]; a file is changed if it differs from where the branch left that commit.
 """
 
 from __future__ import annotations
 
-import re
+import os
 import subprocess
 import sys
-from functools import cache
 from pathlib import Path
 
 import checks
+import grimp
+from ranking import Ranking, fused
 
-MODULES_MAX = 8
-"""For each changed file. Hundreds of tests import some modules, and would take many minutes."""
+SECONDS = float(os.environ.get("LIMIT_S") or 45)
+"""For running tests. Choosing and importing them takes the rest of the minute."""
+CANDIDATES = 40
+"""The test modules that one process imports."""
+PACKAGES = ("raftlog", "metadata", "partitions", "cli", "jepsen", "bench", "tests")
 STATIC = ("format", "lint", "types")
 
 
-def git(*arguments: str) -> list[str]:
-    """The file names that git prints."""
+def git(*arguments: str) -> str:
     done = subprocess.run(
-        ["git", *arguments], cwd=checks.ROOT, stdout=subprocess.PIPE, text=True, check=False
+        ["git", *arguments], cwd=checks.ROOT, stdout=subprocess.PIPE, errors="replace", check=False
     )
     if done.returncode:
         sys.exit("git cannot tell which files have changed; `make test` does not need it")
-    return done.stdout.split("\0")[:-1]
+    return done.stdout
 
 
 def changed_files(since: str) -> list[Path]:
     """With new and deleted ones."""
     names = git("diff", "-z", "--name-only", "--no-renames", "--merge-base", since, "--")
-    return sorted(map(Path, names + git("ls-files", "-z", "--others", "--exclude-standard")))
+    names += git("ls-files", "-z", "--others", "--exclude-standard")
+    return sorted(map(Path, names.split("\0")[:-1]))
 
 
-@cache
-def test_modules() -> dict[Path, str]:
-    """The text of each."""
-    found = sorted(checks.ROOT.glob("tests/**/test_*.py"))
-    return {path.relative_to(checks.ROOT): path.read_text(encoding="utf-8") for path in found}
-
-
-@cache
-def tested_source(test: Path) -> str:
-    """The text of the module that a test module is named after; empty if there is none."""
-    source = checks.ROOT.joinpath(*test.parts[1:-1], test.name.removeprefix("test_"))
-    return source.read_text(encoding="utf-8") if source.exists() else ""
-
-
-def related_tests(changed: Path) -> list[Path]:
-    """The test modules of the file, of its importers and of its folder, the closest first."""
-    modules = test_modules()
-    if changed in modules:
-        return [changed]
-    if changed.suffix == ".md":
-        return [Path("tests/pages/test_references.py")]
-    mirrored = changed if changed.parts[0] == "tests" else "tests" / changed
-    folders = {path.parent for path in modules}
-    folder = next((each for each in mirrored.parents if each in folders), Path("tests"))
-    module = changed.parent if changed.stem == "__init__" else changed.with_suffix("")
-    package, name = re.escape(".".join(module.parts[:-1])), re.escape(module.name)
-    imports = re.compile(rf"(from|import) {package}(\.| import (\([^)]*|.*))\b{name}\b")
-
-    def closeness(path: Path) -> tuple[bool, ...]:
-        is_beside, is_importer = path.parent == folder, bool(imports.search(modules[path]))
-        return (
-            is_beside and path.stem.startswith(f"test_{module.name}"),
-            is_importer and path.is_relative_to(folder),
-            bool(imports.search(tested_source(path))),
-            is_beside and folder != Path("tests"),
-            is_importer,
-        )
-
-    related = [path for path in modules if any(closeness(path))]
-    related.sort(key=lambda path: (closeness(path), modules[path].count(module.name)), reverse=True)
-    return related
+def ranked_tests(changed: list[Path], since: str) -> tuple[list[Path], list[Path]]:
+    """Return the test modules that must run whole, and the others with the most promising first."""
+    tests = {path: path.read_text("utf-8") for path in sorted(Path("tests").rglob("test_*.py"))}
+    whole = {path for path in changed if path in tests}
+    if any(path.suffix == ".md" for path in changed):
+        whole.add(Path("tests/pages/test_references.py"))
+    others = [path for path in changed if path not in tests and path.suffix != ".md"]
+    if not others:
+        return sorted(whole), []
+    try:
+        ranking = Ranking(tests, grimp.build_graph(*PACKAGES, cache_dir=None))
+    except grimp.exceptions.SourceSyntaxError as error:
+        sys.exit(str(error))
+    diff = ("diff", "--unified=12", "--merge-base", since, "--")
+    ranked = fused([ranking.of(path, git(*diff, str(path))) for path in others])
+    return sorted(whole), [path for path in ranked if path not in whole]
 
 
 def main(since: str = "HEAD") -> int:
     """Run the checks, and say what they have left out."""
-    related = {path: related_tests(path) for path in changed_files(since)}
-    chosen = sorted({str(each) for found in related.values() for each in found[:MODULES_MAX]})
-    steps = {name: checks.LEVELS["test"][name] for name in STATIC}
+    os.chdir(checks.ROOT)
+    changed = changed_files(since)
+    whole, ranked = ranked_tests(changed, since)
+    chosen = [str(path) for path in whole + ranked[: CANDIDATES * checks.CORES]]
+    processes = min(len(chosen), checks.CORES)
+    steps = {}
+    for number in range(processes):
+        limits = [f"--seconds={SECONDS}", f"--whole={len(whole[number::processes])}"]
+        command = [*checks.FIXED, "-p", "tests.time_budget", *limits, *chosen[number::processes]]
+        steps[f"unit{number + 1}"] = [*command, "-m", checks.UNIT]
     if chosen:
-        processes = min(len(chosen), max(1, checks.CORES - 1))  # mypy takes one core
-        steps |= checks.sharing("unit", processes, [*checks.FIXED, *chosen, "-m", checks.UNIT])
-        print("tests of the changed files:", *chosen, sep="\n  ")
-    checks.LEVELS["quick"] = steps
+        print("the first tests for the changed files:", *chosen[:10], sep="\n  ")
+    checks.LEVELS["quick"] = steps | {name: checks.LEVELS["test"][name] for name in STATIC}
     code = checks.main(["--level", "quick"], may_be_empty=True)
-    if not related:
+    if not changed:
         print(f"no file has changed since {since}: name an earlier commit with SINCE=")
-    for path, found in related.items():
-        if not found:
-            print(f"no tests found for {path}")
-        elif further := [each for each in found if str(each) not in chosen]:
-            print(f"left out: {len(further)} of the {len(found)} test modules related to {path}")
-            print("  the closest: .venv/bin/python -m pytest", *further[:MODULES_MAX])
     print(
-        f"left to `make test`: {len(test_modules()) - len(chosen)} of {len(test_modules())} test "
-        "modules, all tests marked `sim` or `live`, and the checks of mypyc and of imports"
+        f"left to `make test`: all but {len(chosen)} test modules, their deselected tests (`sim`, "
+        "`live`, or out of time), and the checks of mypyc and of imports"
     )
     return code
 

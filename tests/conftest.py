@@ -153,21 +153,25 @@ def is_ours(step: str, path: Path) -> bool:
     return True
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_runtestloop(session: pytest.Session) -> bool | None:
-    """pytest's own loop, without the tests that another process does."""
-    options = session.config.option
-    if not SHARED or session.testsfailed or options.collectonly:
-        return None
+def not_taken(session: pytest.Session) -> Iterator[pytest.Item]:
+    """The tests of the modules that no other process has begun."""
     # One process does all modules that use the common cluster, so that there is only one.
     common = [item.path for item in session.items if "common_cluster" in item.fixturenames]
     marked = dict.fromkeys(common, Path("/common"))
     session.items.sort(key=lambda item: (item.path not in marked, item.path.name not in LONG))
-    ours = (
-        item
-        for item in session.items
-        if is_ours(options.markexpr, marked.get(item.path, item.path))
-    )
+    for item in session.items:
+        if is_ours(session.config.option.markexpr, marked.get(item.path, item.path)):
+            yield item
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtestloop(session: pytest.Session) -> bool | None:
+    """pytest's own loop, without the tests that another process does, or that have no time."""
+    options = session.config.option
+    if not SHARED or session.testsfailed or options.collectonly:
+        return None
+    budget = session.config.pluginmanager.get_plugin("tests.time_budget")
+    ours = budget.select(session, Path(SHARED, "failed")) if budget else not_taken(session)
     item = next(ours, None)
     while item is not None:
         following = next(ours, None)

@@ -7,16 +7,18 @@ import runpy
 import subprocess
 import sys
 import tomllib
+from collections import deque
 from itertools import chain, combinations
 from pathlib import Path
 from types import SimpleNamespace
 
+import grimp
 import pytest
 from _pytest.mark.expression import Expression
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
-from tests import conftest
+from tests import conftest, time_budget
 
 SCRIPTS = Path(__file__).resolve().parent.parent / ".ci"
 MARKERS = ("sim", "live", "guard", "soak")
@@ -180,21 +182,26 @@ def test_a_step_includes_its_other_processes_and_fails_without_tests() -> None:
     assert "FAILED: unit2, after " in done.stdout
 
 
-def test_quick_ranks_tests_by_name_folder_and_imports(tmp_path, monkeypatch) -> None:
-    related = {
-        "tests/shop/test_orders.py": "",
-        "tests/shop/test_bills.py": "from shop import (\n    bills,\n    orders,\n)",
-        "tests/shop/test_address.py": "",
-        "tests/mail/test_receipts.py": "from shop.orders import Order",
+def test_quick_ranks_tests_by_imports_words_and_folders() -> None:
+    tests = {
+        Path("tests/mail/test_stamps.py"): "postage",
+        Path("tests/mail/test_receipts.py"): "",
+        Path("tests/web/test_prices.py"): "assert 'discount' in page",
+        Path("tests/shop/test_orders.py"): "",
     }
-    for name, text in (related | {"tests/mail/test_orders.py": "import shop.orders_old"}).items():
-        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
-        (tmp_path / name).write_text(text)
-    monkeypatch.setitem(sys.modules, "checks", SimpleNamespace(ROOT=tmp_path))
-    find = runpy.run_path(str(SCRIPTS / "quick.py"))["related_tests"]
-    assert find(Path("shop/orders.py")) == [*map(Path, related)]
-    assert find(Path("tests/shop/test_bills.py")) == [Path("tests/shop/test_bills.py")]
-    assert find(Path("Makefile")) == []
+    graph = grimp.ImportGraph()
+    graph.add_import(importer="tests.shop.test_orders", imported="shop.orders")
+    graph.add_import(importer="mail.receipts", imported="shop.orders")
+    graph.add_import(importer="tests.mail.test_receipts", imported="mail.receipts")
+    ranking = runpy.run_path(str(SCRIPTS / "ranking.py"))["Ranking"](tests, graph)
+    first, *others = [each.stem for each in ranking.of(Path("shop/orders.py"), "max_discount = 5")]
+    assert (first, sorted(others)) == ("test_orders", ["test_prices", "test_receipts"])
+
+
+def test_a_slow_module_gets_only_the_time_that_others_leave() -> None:
+    slow, fast, seconds = deque([2] * 100), deque([1] * 4), []
+    seconds.extend(time_budget.scheduled([slow, fast], 20, now=lambda: sum(seconds)))
+    assert seconds == [*[2] * 7, *[1] * 4, 2]
 
 
 def test_constraints_pin_every_dependency_within_its_range() -> None:

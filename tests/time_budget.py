@@ -1,0 +1,45 @@
+"""The plugin of `make quick`: it shares a number of seconds among the named test modules."""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+
+
+def pytest_addoption(parser):
+    parser.addoption("--seconds", type=float, help="begin no test after this time")
+    parser.addoption("--whole", type=int, default=0, help="leading modules that have no limit")
+
+
+def scheduled(modules, seconds, now=time.monotonic):
+    """Take tests from the queues in `modules` until the time is up.
+
+    An earlier module gets a larger share, but a slow one cannot use up the time of the others.
+    What fast modules leave over is shared again.
+    """
+    end = now() + seconds
+    while now() < end and (modules := [tests for tests in modules if tests]):
+        weights = [(rank + 3) ** -1.5 for rank in range(len(modules))]
+        for rank, tests in enumerate(modules):
+            until = min(end, now() + (end - now()) * weights[rank] / sum(weights[rank:]))
+            while tests and now() < until:
+                yield tests.popleft()
+
+
+def select(session, failed):
+    """Yield the tests to run, until a process reports a failure by creating the file `failed`."""
+    config = session.config
+    by_path = {config.rootpath / name: deque() for name in config.args}
+    for item in session.items:
+        by_path[item.path].append(item)
+    modules, started = list(by_path.values()), time.monotonic()
+    for tests in modules[: config.option.whole]:
+        while tests:
+            yield tests.popleft()
+    for item in scheduled(modules, config.option.seconds - (time.monotonic() - started)):
+        yield item
+        if session.testsfailed:
+            failed.touch()
+        if failed.exists():
+            break
+    config.hook.pytest_deselected(items=[item for tests in modules for item in tests])
