@@ -256,6 +256,8 @@ class LocalStore(Store):
             member.watchers.report_progress(added)
             return added
 
+        watcher = add()
+
         async def fetch() -> tuple[int, list[Changes]]:
             nonlocal member, watcher, seen
             await woken.wait()
@@ -268,7 +270,6 @@ class LocalStore(Store):
             seen = watcher.seen
             return seen, found
 
-        watcher = add()
         self._watches.add(woken)
         try:
             yield Events(fetch, after, woken.set)
