@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import runpy
 import subprocess
 import sys
@@ -242,3 +243,15 @@ def test_only_ci_fails_for_a_skip_that_is_not_listed(tmp_path, ci, totals):
     )
     assert f"= {totals} in " in done.stdout
     assert done.returncode == bool(ci)
+
+
+@pytest.mark.guard
+def test_ci_runs_a_case_of_each_test_that_the_guarantees_and_the_table_of_security_cite():
+    docs = SCRIPTS.parent / "docs"
+    _, security = (docs / "internals/verification.md").read_text().split("\n## Security\n")
+    text = (docs / "start/guarantees.md").read_text() + security
+    cited = sorted(set(re.findall(r"tests/[\w/]+(?:\.py)?", text)))
+    command = [sys.executable, "-m", "pytest", "-q", "--collect-only", "-m", "guard or not soak"]
+    collected = subprocess.check_output([*command, *cited], cwd=SCRIPTS.parent, text=True)
+    assert len(cited) > 10
+    assert [each for each in cited if each not in collected] == []

@@ -143,6 +143,7 @@ def test_half_frames_of_five_hundred_connections_cost_next_to_nothing(
             connection.close()
 
 
+@pytest.mark.guard
 def test_clients_that_take_no_responses_hold_no_more_than_the_budget(
     shared_cluster: Cluster, client: ConfluentClient
 ) -> None:

@@ -102,6 +102,7 @@ def stalled(broker: Broker) -> int:
     ],
     ids=["90 MiB each", "2 MiB each"],
 )
+@pytest.mark.guard
 def test_half_requests_hold_no_more_than_their_share(
     broker: Broker,
     client: ConfluentClient,
