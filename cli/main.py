@@ -310,8 +310,9 @@ def _show(error: Failed | click.ClickException, output: str | None) -> int:
         error.show()
         failures = [(Invalid if is_usage else Failed)(error.format_message())]
         code = error.exit_code
-    for failure in failures if output == "json" else ():
-        note_json(error_fields(failure))
+    if output == "json":
+        for failure in failures:
+            note_json(error_fields(failure))
     return code
 
 

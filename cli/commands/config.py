@@ -146,14 +146,15 @@ def describe_settings(
     rows = [found[name] for name in names if name in found]
     if output == "json":
         emit_json(rows)
-    for row in rows if output == "table" else ():
-        given = [
-            f"{'hidden' if each['value'] is None else each['value']} "
-            f"({each['source']}: {each['name']})"
-            for each in row["given"]
-        ]
-        emit_record(output, {**row, "given": "; ".join(given)})
-        echo()
+    if output == "table":
+        for row in rows:
+            given = [
+                f"{'hidden' if each['value'] is None else each['value']} "
+                f"({each['source']}: {each['name']})"
+                for each in row["given"]
+            ]
+            emit_record(output, {**row, "given": "; ".join(given)})
+            echo()
     missing = [name for name in names if name not in found]
     if missing:
         hint = _hint(missing[0], found, owner == ALL_BROKERS)

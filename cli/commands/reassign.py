@@ -193,9 +193,12 @@ def _preview(
         _require_existing(plan, there, with_brokers=True)
         _show_moves(plan, there, output)
     gaining = _gaining(_changes(plan, there, cancel=cancel), there)
-    for broker, command in run(target, pending_operations.of_brokers).items() if gaining else ():
-        if broker in gaining:
-            note(f"quorate: warning: broker {broker} would get a replica, which ends `{command}`")
+    if gaining:
+        for broker, command in run(target, pending_operations.of_brokers).items():
+            if broker in gaining:
+                note(
+                    f"quorate: warning: broker {broker} would get a replica, which ends `{command}`"
+                )
 
 
 def _gaining(
@@ -312,9 +315,10 @@ def _require_existing(
     for (topic, number), nodes in plan.items():
         if (topic, number) not in there.replicas:
             raise NotFound(f"there is no partition {number} of topic {topic!r}")
-        for node in nodes if with_brokers else ():
-            if node not in there.nodes:
-                raise no_broker(node, there.nodes)
+        if with_brokers:
+            for node in nodes:
+                if node not in there.nodes:
+                    raise no_broker(node, there.nodes)
 
 
 def _verify(plan: dict[TopicAndPartition, list[int]], there: ClusterLayout, output: str) -> None:

@@ -160,8 +160,8 @@ def format_(
         )
     assert data is not None
     assert node_id is not None
-    for problem in id_problems(workers or 1, node_id, [voter.node_id for voter in voters]):
-        raise Invalid(problem)
+    if problems := list(id_problems(workers or 1, node_id, [voter.node_id for voter in voters])):
+        raise Invalid(problems[0])
     users = _first_users(scram_texts, cluster_id, node_id, voters)
     first = Properties(cluster_id, node_id, b"", voters, recovery)
     made = _format_all(data, first, directory_id, workers or 1, users, ignore_formatted)

@@ -298,8 +298,9 @@ async def prune(
     work = pruning.prune(repository, before_ms=before_ms, keep=keep, dry_run=dry_run)
     found = await running.beside(work, running.tell_progress(lambda: "pruning"))
     is_versioned: bool | None = False
-    for marker in (await repository.listed(layout.SOURCES))[:1] if found.bytes else ():
-        is_versioned = await objects.is_versioned(marker.key)
+    if found.bytes:
+        for marker in (await repository.listed(layout.SOURCES))[:1]:
+            is_versioned = await objects.is_versioned(marker.key)
     if is_versioned is not False:
         reason = "the bucket has versioning:" if is_versioned else "with versioning,"
         found.notices.append(

@@ -157,9 +157,10 @@ class GroupReader:
             client.commit(offsets=partitions, asynchronous=True)
 
     def _on_commit(self, error: KafkaError | None, partitions: list[TopicPartition]) -> None:
-        for each in partitions if error is None else ():
-            if each.error is None and (each.topic, each.partition) in self._printed:
-                self._committed[each.topic, each.partition] = each.offset
+        if error is None:
+            for each in partitions:
+                if each.error is None and (each.topic, each.partition) in self._printed:
+                    self._committed[each.topic, each.partition] = each.offset
 
     def _topic_partitions(self) -> list[TopicPartition]:
         """Return the offsets of printed records that are not known to be committed."""

@@ -99,10 +99,11 @@ class _Seen:
         if f == POLL:
             self._idle[invoke.process] = done is not None
             self.last_poll = mention(invoke) if done else self.last_poll
-            for key, records in polled(done.value) if done else ():
-                self._idle[invoke.process] = False
-                self._poll(invoke, done or invoke, int(key), records)
-                self.logs[int(key)].update(records)  # type: ignore[arg-type]
+            if done:
+                for key, records in polled(done.value):
+                    self._idle[invoke.process] = False
+                    self._poll(invoke, done, int(key), records)
+                    self.logs[int(key)].update(records)  # type: ignore[arg-type]
         elif f not in (SEND, COPY):
             self._next.pop(invoke.process, None)
         elif done is not None:
@@ -222,13 +223,14 @@ class _Pair:
         known, read = (
             each[self._key + self._shift] for each in (self._seen.known, self._seen.logs)
         )
-        for offset, value in known.items() if self._complete else ():
-            if offset not in read and value in self.copies:
-                yield (
-                    "lost-copy",
-                    f"{value!r} was acknowledged at offset {offset} of {target}",
-                    value,
-                )
+        if self._complete:
+            for offset, value in known.items():
+                if offset not in read and value in self.copies:
+                    yield (
+                        "lost-copy",
+                        f"{value!r} was acknowledged at offset {offset} of {target}",
+                        value,
+                    )
         for value, position in self.place.items():
             if position <= self._reached and value not in self.copies:
                 yield (

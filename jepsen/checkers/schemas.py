@@ -60,8 +60,9 @@ class _Facts:
             yield from self._version(ended, op, *op.value)
         else:
             self.reads.append((begun, ended, op))
-            for number, schema_id, schema in op.value[1] if op.f == "read" else ():
-                yield from self._version(ended, op, op.value[0], schema, schema_id, number)
+            if op.f == "read":
+                for number, schema_id, schema in op.value[1]:
+                    yield from self._version(ended, op, op.value[0], schema, schema_id, number)
             if op.f == "look" and op.value[1] is not None:
                 yield from self._one("duplicate-id", f"id {op.value[0]}", op.value[1], op)
 

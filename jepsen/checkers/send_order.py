@@ -39,12 +39,13 @@ class SendOrder:
                 self._before[op.process] = {part[1]: highest.get(part[1]) for part in sends}
                 continue
             before = self._before.pop(op.process, {})
-            for _, key, record in sends if op.type == OK else ():
-                if isinstance(record, list | tuple) and (offset := record[0]) is not None:
-                    if key not in highest or offset > highest[key][0]:
-                        highest[key] = offset, op
-                    elif (earlier := before.get(key)) and offset < earlier[0]:
-                        self._add(op, f"got offset {offset} of log {key}", *earlier)
+            if op.type == OK:
+                for _, key, record in sends:
+                    if isinstance(record, list | tuple) and (offset := record[0]) is not None:
+                        if key not in highest or offset > highest[key][0]:
+                            highest[key] = offset, op
+                        elif (earlier := before.get(key)) and offset < earlier[0]:
+                            self._add(op, f"got offset {offset} of log {key}", *earlier)
 
     def _add(self, op: Op, got: str, offset: int, earlier: Op) -> None:
         self._count += 1

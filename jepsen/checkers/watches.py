@@ -70,10 +70,11 @@ class _Seen:
                     self._idle[end.process] = self._idle[end.process] + 1 if is_idle else 0
             elif invoke.f == "change" and (end is None or end.type != FAIL):
                 self._written.update(dict.fromkeys(invoke.value.values(), invoke.value))
-        for _, end in self.watches if self._written else ():
-            for revision, _, value in end.value["events"]:
-                if value in self._written and revision not in self.changed:
-                    self.changed[revision] = self._forget(self._written[value])
+        if self._written:
+            for _, end in self.watches:
+                for revision, _, value in end.value["events"]:
+                    if value in self._written and revision not in self.changed:
+                        self.changed[revision] = self._forget(self._written[value])
         self._revisions = sorted(self.changed)
         self.newest = max(self._revisions, default=0)
         self._all = [
@@ -152,9 +153,10 @@ class _Seen:
         yield from self._events(who, events)
         yield from self._missing(who, after, until, events)
         path = [after + 1, *(revision for revision, _, _ in events), until]
-        for before, later in pairwise(path) if events else ():
-            if later < before:
-                yield "event-order", f"{who} received revision {later} out of order"
+        if events:
+            for before, later in pairwise(path):
+                if later < before:
+                    yield "event-order", f"{who} received revision {later} out of order"
 
     def _events(self, who: str, events: Iterable[Event]) -> Iterator[Found]:
         heard = set[tuple[int, str]]()

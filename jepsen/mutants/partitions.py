@@ -104,11 +104,12 @@ def forget_what_retention_has_freed(patch: Patch) -> None:
         segments = list(segments)
         excess = sum(segment.size for segment in segments) - config.retention_bytes
         found = target(segments, config, start, now_ms, end, **how)
-        for segment in segments if config.retention_bytes >= 0 else ():
-            if segment.size > excess or segment.end_offset > end:
-                break
-            if segment.end_offset > (found or start):
-                found = segment.end_offset
+        if config.retention_bytes >= 0:
+            for segment in segments:
+                if segment.size > excess or segment.end_offset > end:
+                    break
+                if segment.end_offset > (found or start):
+                    found = segment.end_offset
         return found
 
     patch.setattr(retention, "retention_target", greedy)

@@ -122,7 +122,8 @@ def _parts(path: Path) -> Iterator[bytes]:
 def _below(path: Path, is_left_out: Callable[[Path], bool]) -> Iterator[Path]:
     """Yield the path and everything below it, skipping symbolic links to directories."""
     yield path
-    for each in sorted(path.iterdir()) if path.is_dir() else ():
-        is_plain = each.is_file() or (each.is_dir() and not each.is_symlink())
-        if is_plain and not is_left_out(each):
-            yield from _below(each, is_left_out)
+    if path.is_dir():
+        for each in sorted(path.iterdir()):
+            is_plain = each.is_file() or (each.is_dir() and not each.is_symlink())
+            if is_plain and not is_left_out(each):
+                yield from _below(each, is_left_out)

@@ -39,9 +39,10 @@ def located(history: Iterable[Op], losses: Sequence[Sequence[Any]]) -> list[Lost
     wanted = {mention for pair in pairs for mention in pair}
     found: dict[Any, tuple[HistoryLine, HistoryLine]] = {}
     for _, begun, ended, invoke, end in spans(history if pairs else ()):
-        for op in (invoke, end) if end is not None else ():
-            if end is not None and (mention := (op.process, op.f, op.time)) in wanted:
-                found[mention] = HistoryLine(begun, invoke), HistoryLine(int(ended), end)
+        if end is not None:
+            for op in (invoke, end):
+                if (mention := (op.process, op.f, op.time)) in wanted:
+                    found[mention] = HistoryLine(begun, invoke), HistoryLine(int(ended), end)
     lost = {
         found[write][1].position: LostWrite(
             found[write][0].op, found[write][1], found[read][0] if read in found else None

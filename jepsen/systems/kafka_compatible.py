@@ -244,8 +244,9 @@ class KafkaCompatible(BrokerSystem):
         with ExitStack() as steps:
             steps.callback(super().stop)
             steps.callback(self._forget_starters)
-            for node in () if self._are_children() else set(self.nodes) - self._found_running:
-                steps.callback(self.terminate, node)
+            if not self._are_children():
+                for node in set(self.nodes) - self._found_running:
+                    steps.callback(self.terminate, node)
             if self._has_topics:
                 steps.callback(self._await_starts)
                 steps.callback(self._remove_topics)

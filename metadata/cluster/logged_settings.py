@@ -39,17 +39,20 @@ class LoggedSettings:
     def add(self, entries: Sequence[Entry]) -> None:
         """Apply the changes of settings in the next entries of the metadata log."""
         for entry in entries:
-            for record in settings_in(entry.payload) if entry.kind is EntryKind.DATA else ():
-                self._topics.clear()
-                if isinstance(record, TopicCreated):  # a deleted topic may have had this name
-                    self._configs.pop(ConfigResource(ConfigResourceType.TOPIC, record.name), None)
-                    continue
-                resource = ConfigResource(record.resource_type, record.resource_name)
-                values = self._configs[resource] = dict(self._image.config(resource))
-                if record.value is None:
-                    values.pop(record.key, None)
-                else:
-                    values[record.key] = record.value
+            if entry.kind is EntryKind.DATA:
+                for record in settings_in(entry.payload):
+                    self._topics.clear()
+                    if isinstance(record, TopicCreated):  # a deleted topic may have had this name
+                        self._configs.pop(
+                            ConfigResource(ConfigResourceType.TOPIC, record.name), None
+                        )
+                        continue
+                    resource = ConfigResource(record.resource_type, record.resource_name)
+                    values = self._configs[resource] = dict(self._image.config(resource))
+                    if record.value is None:
+                        values.pop(record.key, None)
+                    else:
+                        values[record.key] = record.value
 
     def of_topic(self, name: str) -> TopicConfig:
         """Return the topic's effective settings: its own, and the broker's defaults for the

@@ -215,9 +215,10 @@ class StoreWatchers:
                     self._wake_one(watcher, revision)
         for key, same in tuple(self._of_ranges.items()):
             at = bisect_left(names, key)  # there may be many watchers and many deleted keys
-            for watcher in tuple(same) if at < len(names) else ():
-                if watcher.covers(names[at]):
-                    self._wake_one(watcher, revision)
+            if at < len(names):
+                for watcher in tuple(same):
+                    if watcher.covers(names[at]):
+                        self._wake_one(watcher, revision)
 
     def _wake_one(self, watcher: Watcher, revision: int) -> None:
         if watcher not in self._woken and watcher.next <= revision:

@@ -154,9 +154,10 @@ async def _send(
         raise ClientError.of(response.error_code, response.error_message, address)
     found: dict[TopicPartition, Filled | ClientError] = {}
     for asked, topic in zip(topics, response.topics, strict=False):
-        for part in asked.partitions if topic.error_code else ():
-            error = ClientError.of(topic.error_code, topic.error_message, address)
-            found[TopicPartition(asked.name, part.partition)] = error
+        if topic.error_code:
+            for part in asked.partitions:
+                error = ClientError.of(topic.error_code, topic.error_message, address)
+                found[TopicPartition(asked.name, part.partition)] = error
         for each in topic.partitions:
             found[TopicPartition(asked.name, each.partition)] = (
                 ClientError.of(each.error_code, each.error_message, address)

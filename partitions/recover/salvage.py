@@ -276,8 +276,9 @@ class Rebuild:
             self._add_batch(self._marker(self._markers[self._log.end]), 0)
         # The last offset has a batch of its own: Sarama goes on after an empty one's first offset.
         cuts = [*range(self._log.end, item.end - 1, SPAN_MAX), item.end - 1, item.end]
-        for base, end in pairwise(cuts) if self._log.end < item.end else ():
-            self._add_batch(_empty(base, end).data, 0)
+        if self._log.end < item.end:
+            for base, end in pairwise(cuts):
+                self._add_batch(_empty(base, end).data, 0)
 
     def _marker(self, producer: int) -> bytes:
         state = self._log.producers.state(producer)

@@ -122,8 +122,11 @@ class LinkWatch:
         for node in sorted(broken.keys() - self._broken.keys()):
             log.warning("cannot connect to a peer", peer=node, error=broken[node])
         self._broken, self._heard_by_others = broken, set()
-        for node in heard[:ASKED_MAX] if failures else ():
-            self._rpc.call(node, OPERATION, [], self._task.later(self._answered), LOOK_US, ANSWER)
+        if failures:
+            for node in heard[:ASKED_MAX]:
+                self._rpc.call(
+                    node, OPERATION, [], self._task.later(self._answered), LOOK_US, ANSWER
+                )
 
     def _answered(self, answer: RpcAnswer) -> None:
         if answer.error is None:

@@ -46,10 +46,11 @@ class UnusedFiles:
 
     def remove(self, fs: FileSystem) -> Iterator[None]:
         """Delete one file in each iteration, or none unless `may_go` is set. This blocks."""
-        for path in self.paths if self.may_go else ():
-            if fs.exists(path):
-                fs.unlink(path)
-            yield
+        if self.may_go:
+            for path in self.paths:
+                if fs.exists(path):
+                    fs.unlink(path)
+                yield
 
 
 def _remove_directory(fs: FileSystem, path: str) -> Iterator[None]:

@@ -345,10 +345,11 @@ class SyncState:
             if self.files.fs.exists(recent := f"{self.path}/{RECENT_NAME}"):
                 self.files.fs.rename(recent, f"{self.path}/{FORMER_NAME}")
             self._write_new(RECENT_NAME, f"{RECENT_NAME}.new", work.producers())
-        for table in work.segment_tables if work.installs == self._installed else ():
-            # A start removes an unfinished file of this name, in earlier releases too.
-            name = f"{segment_name(table.offset)}.producers"
-            self._write_new(name, f"{RECENT_NAME}.new", encode_states(table))
+        if work.installs == self._installed:
+            for table in work.segment_tables:
+                # A start removes an unfinished file of this name, in earlier releases too.
+                name = f"{segment_name(table.offset)}.producers"
+                self._write_new(name, f"{RECENT_NAME}.new", encode_states(table))
         if work.names or work.segment_tables:
             self.sync_directory(work.created)
         if work.parent:

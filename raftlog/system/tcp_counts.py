@@ -33,10 +33,11 @@ def tcp_counts() -> dict[str, TcpCounts]:
     The result is empty on a system that does not report traffic.
     """
     found = {}
-    for number in os.listdir(_DESCRIPTORS) if has_tcp_counts() else ():
-        with suppress(OSError, struct.error):  # It is closed, or is not TCP.
-            if (name := os.readlink(f"{_DESCRIPTORS}/{number}")).startswith("socket:"):
-                found[name] = _counts_of(int(number))
+    if has_tcp_counts():
+        for number in os.listdir(_DESCRIPTORS):
+            with suppress(OSError, struct.error):  # It is closed, or is not TCP.
+                if (name := os.readlink(f"{_DESCRIPTORS}/{number}")).startswith("socket:"):
+                    found[name] = _counts_of(int(number))
     return found
 
 

@@ -68,11 +68,12 @@ def public_names() -> Iterator[tuple[str, Any]]:
 def _python() -> Iterator[str]:
     for name, thing in public_names():
         yield from _signature(name, thing)
-        for base in thing.__mro__ if inspect.isclass(thing) else ():
-            if base.__module__.startswith(("raftlog", "metadata", "partitions", "jepsen")):
-                for key in {*vars(base), *inspect.get_annotations(base)}:
-                    if not key.startswith("_"):
-                        yield from _signature(f"{name}.{key}", getattr(thing, key, None))
+        if inspect.isclass(thing):
+            for base in thing.__mro__:
+                if base.__module__.startswith(("raftlog", "metadata", "partitions", "jepsen")):
+                    for key in {*vars(base), *inspect.get_annotations(base)}:
+                        if not key.startswith("_"):
+                            yield from _signature(f"{name}.{key}", getattr(thing, key, None))
 
 
 def _signature(name: str, thing: Any) -> Iterator[str]:

@@ -63,9 +63,10 @@ def list_(location: BackupLocation, topics: bool, limit: int, output: str) -> No
     else:
         rows = running.run(partial(backups.points, location, limit))
     emit_rows(output, rows, TOPIC_COLUMNS if topics else POINT_COLUMNS)
-    for row in rows if output != "json" else ():
-        for text in row["problems"]:
-            note(f"quorate: {row['time']}: {text}")
+    if output != "json":
+        for row in rows:
+            for text in row["problems"]:
+                note(f"quorate: {row['time']}: {text}")
     if damage:
         raise Failed(f"topics may be missing from this list: {damage[0]}")
 

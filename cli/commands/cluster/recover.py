@@ -200,9 +200,10 @@ def _restore(directory: DataDirectory, name: str, *, forced: bool, output: str) 
             with machine_errors(data):
                 locks.enter_context(locked(data))
                 plans.append(restoring.plan_directory(data, name, directory.part_bytes))
-        for plan in plans if forced else ():
-            with machine_errors(plan.data):
-                restoring.restore_directory(plan, directory.part_bytes, int(time.time() * 1000))
+        if forced:
+            for plan in plans:
+                with machine_errors(plan.data):
+                    restoring.restore_directory(plan, directory.part_bytes, int(time.time() * 1000))
     restoring.report(plans, forced=forced, output=output)
 
 

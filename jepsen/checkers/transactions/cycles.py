@@ -106,8 +106,9 @@ def find(
     if not left:
         return
     followers = txns.followers() if realtime else []
-    for number in left if realtime else ():
-        after[number] += followers[number] if number < len(txns) else ()
+    if realtime:
+        for number in left:
+            after[number] += followers[number] if number < len(txns) else ()
     found = components({number: after[number] for number in left})
     in_time = (
         (number, later, REALTIME, None, None, None)

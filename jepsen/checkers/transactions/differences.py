@@ -69,9 +69,10 @@ def parts(
     chosen = {name: _chosen(txn["value"], keys) for name, txn in transactions.items()}
     reads: dict[str, list[Any]] = {}
     for name, some in chosen.items():
-        for part in some if transactions[name]["type"] == "ok" else ():
-            if _is_read(part) and len(same := reads.setdefault(repr(part[1]), [])) < PARTS_MAX:
-                same.append(part[2])
+        if transactions[name]["type"] == "ok":
+            for part in some:
+                if _is_read(part) and len(same := reads.setdefault(repr(part[1]), [])) < PARTS_MAX:
+                    same.append(part[2])
     found = {}
     for name, some in chosen.items():
         is_ok, more = (

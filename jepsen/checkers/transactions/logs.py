@@ -58,10 +58,11 @@ def _suspects(orders: VersionOrders) -> set[int]:
                 change[reader] += 1
                 change[log.writer[value]] -= 1
     found, open_ = set(), 0
-    for number in orders.invoked if change else ():
-        if open_ or number in change:
-            found.add(number)
-            open_ += change[number]
+    if change:
+        for number in orders.invoked:
+            if open_ or number in change:
+                found.add(number)
+                open_ += change[number]
     return found
 
 

@@ -264,8 +264,9 @@ class SwarmRun(SimulatedRun):
             found = {kind: [f"{name}: {each[0]}"] for kind, each in own.anomalies.items()}
             verdicts.append(Verdict(own.valid, found))
             doubts += [f"{name}: {doubt}" for doubt in own.doubts()]
-            for op in () if own.valid else side.history:
-                self.cluster.world.note(-1, name, op)
+            if not own.valid:
+                for op in side.history:
+                    self.cluster.world.note(-1, name, op)
         whole = merged(verdicts)
         for doubt in doubts:
             whole.doubt(doubt)

@@ -42,10 +42,11 @@ class RedundancyWatch:
 
     def _changed(self, image: MetadataImage, delta: ImageDelta) -> None:
         self._directories.update(each.replica for each in image.brokers.values())
-        for topic in image.topics.values() if delta.partitions_assigned else ():
-            for each in topic.partitions:
-                count = len(each.replicas)
-                self._fewest[each.group] = min(count, self._fewest.get(each.group, count))
+        if delta.partitions_assigned:
+            for topic in image.topics.values():
+                for each in topic.partitions:
+                    count = len(each.replicas)
+                    self._fewest[each.group] = min(count, self._fewest.get(each.group, count))
 
     def _look(self) -> None:
         cluster = self._cluster

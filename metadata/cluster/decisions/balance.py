@@ -454,11 +454,12 @@ class ReplicaLayout:
         def count(partition: TopicAndPartition, times: int) -> None:
             leader, *others = self._replicas[partition]
             leads[leader] = leads.get(leader, 0) + times
-            for other in () if partition in self._fixed else others:
-                if times > 0:
-                    followers[leader, other][partition] = None
-                else:
-                    del followers[leader, other][partition]
+            if partition not in self._fixed:
+                for other in others:
+                    if times > 0:
+                        followers[leader, other][partition] = None
+                    else:
+                        del followers[leader, other][partition]
 
         def give(leader: int, follower: int) -> bool:
             partition = next(iter(followers[leader, follower]))

@@ -33,10 +33,11 @@ class Space:
         self._full = full
         self._available_bytes = dict(sizes.available_bytes) if sizes else {}
         self._sizes = sizes.partitions if sizes else {}
-        for topic in image.topics.values() if sizes else ():
-            for partition in topic.partitions:
-                if partition.former:
-                    self._subtract(partition, [each.node for each in partition.adding])
+        if sizes:
+            for topic in image.topics.values():
+                for partition in topic.partitions:
+                    if partition.former:
+                        self._subtract(partition, [each.node for each in partition.adding])
 
     def take(self, partition: Partition, nodes: Iterable[int]) -> None:
         """Reserve space for the partition's new replicas, or raise INVALID_REPLICA_ASSIGNMENT."""

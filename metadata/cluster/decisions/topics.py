@@ -271,10 +271,11 @@ def _can_avoid(
 def check_disks(layout: list[Replicas], full: Collection[int]) -> None:
     """Raise INVALID_REPLICA_ASSIGNMENT unless a majority of each partition's brokers has disk
     space."""
-    for replicas in layout if full else ():
-        nodes = [replica.node for replica in replicas if replica.node in full]
-        if 2 * len(nodes) >= len(replicas):
-            raise _misassigned(_full_disks(nodes))
+    if full:
+        for replicas in layout:
+            nodes = [replica.node for replica in replicas if replica.node in full]
+            if 2 * len(nodes) >= len(replicas):
+                raise _misassigned(_full_disks(nodes))
 
 
 def _full_disks(nodes: Collection[int]) -> str:

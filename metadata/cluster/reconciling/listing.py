@@ -92,8 +92,9 @@ def listed(image: MetadataImage, plan: ReconcilerPlan | None) -> Iterator[Listed
     one.
     """
     problems = dict(plan.moves.problems) if plan else {}
-    for node, text in sorted(plan.moves.disk_problems.items()) if plan else ():
-        yield ListedOperation(SPACE, node, problem=Problem(text))
+    if plan:
+        for node, text in sorted(plan.moves.disk_problems.items()):
+            yield ListedOperation(SPACE, node, problem=Problem(text))
     for (kind, subject), nodes in sorted(image.wishes.items()):
         if is_void(image, kind, subject):
             continue

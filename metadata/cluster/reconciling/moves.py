@@ -217,11 +217,12 @@ class Moves:
             if not partition.former:
                 continue
             group, problem = partition.group, self._why_fixed(partition)
-            for node in () if problem else self._awaited(partition):
-                has = copied.get(node, {}).get(group, 0)
-                self.lacking[node][group] = max(0, situation.size(group) - has)
-                if problem is None and (text := self._why_not_arriving(node, partition)):
-                    problem = Problem(text)
+            if not problem:
+                for node in self._awaited(partition):
+                    has = copied.get(node, {}).get(group, 0)
+                    self.lacking[node][group] = max(0, situation.size(group) - has)
+                    if problem is None and (text := self._why_not_arriving(node, partition)):
+                        problem = Problem(text)
             if problem:
                 self.problems[topic_partition] = problem
                 continue

@@ -43,11 +43,12 @@ def restored_offsets(text: str) -> tuple[tuple[int, int], ...]:
     """Parse `remote.log.restore.offsets` into a (start, end) pair for each partition. Raises
     ValueError."""
     ranges = []
-    for each in text.split(",") if text else ():
-        found = _RANGE.fullmatch(each)
-        if found is None or int(found[1]) > int(found[2]):
-            raise ValueError
-        ranges.append((int(found[1]), int(found[2])))
+    if text:
+        for each in text.split(","):
+            found = _RANGE.fullmatch(each)
+            if found is None or int(found[1]) > int(found[2]):
+                raise ValueError
+            ranges.append((int(found[1]), int(found[2])))
     return tuple(ranges)
 
 

@@ -128,9 +128,10 @@ class KeyPermissions:
         user = self._limited(actor)
         if user is None:
             # An unrestricted put may attach a key that the lease's cached writer may not write.
-            for part in _parts(operation) if self._writers else ():
-                if type(part) is Put:
-                    self._writers.pop(part.lease, None)
+            if self._writers:
+                for part in _parts(operation):
+                    if type(part) is Put:
+                        self._writers.pop(part.lease, None)
             return
         for part in _parts(operation):
             if type(part) is Range or type(part) is Compare:

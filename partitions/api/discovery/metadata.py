@@ -241,8 +241,9 @@ class _View:
         them."""
         for name in sorted(INTERNAL_TOPICS):
             topic = self._image.topic(name)
-            for partition in topic.partitions if topic is not None else ():
-                self._list_candidates(partition)
+            if topic is not None:
+                for partition in topic.partitions:
+                    self._list_candidates(partition)
 
     def _leader(self, leader: Leader | None) -> tuple[ErrorCode, int, int]:
         if leader is None:

@@ -110,8 +110,9 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
 
     def image_changed(self, delta: ImageDelta) -> None:
         """Delete all groups' offsets in the topics that the metadata change `delta` has deleted."""
-        for coordinator in self._coordinators.values() if delta.topics_deleted else ():
-            coordinator.forget_deleted_topics()
+        if delta.topics_deleted:
+            for coordinator in self._coordinators.values():
+                coordinator.forget_deleted_topics()
 
 
 class ShareGroupExistence:

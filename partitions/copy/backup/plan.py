@@ -272,8 +272,11 @@ def _origins(
     listed."""
     later = {topic.id: topic for topic in after.description.topics} if after else {}
     found = {topic.name: TopicOrigin(topic, None, after, index) for topic in later.values()}
-    for topic in before.description.topics if before else ():
-        found[topic.name] = TopicOrigin(topic, before, after if topic.id in later else None, index)
+    if before:
+        for topic in before.description.topics:
+            found[topic.name] = TopicOrigin(
+                topic, before, after if topic.id in later else None, index
+            )
     return [found[name] for name in sorted(found)]
 
 
@@ -463,16 +466,17 @@ async def _deleted_records(
     the partition's log start offset), for `--all-records`. Older copies of the partition in the
     backup are searched too."""
     copies = [own]
-    for name in plan.generations[topic_partition.topic_id] if copy.first else ():
-        partition, _, generation = name.partition("_")
-        if (
-            partition == str(topic_partition.partition)
-            and generation.isdigit()
-            and int(generation) < copy.generation
-        ):
-            copies.append(
-                await repository.segments(layout.folder_of(topic_partition, int(generation)))
-            )
+    if copy.first:
+        for name in plan.generations[topic_partition.topic_id]:
+            partition, _, generation = name.partition("_")
+            if (
+                partition == str(topic_partition.partition)
+                and generation.isdigit()
+                and int(generation) < copy.generation
+            ):
+                copies.append(
+                    await repository.segments(layout.folder_of(topic_partition, int(generation)))
+                )
     found = (
         each._replace(start=max(start, each.start), end=min(end, each.end), is_extra=True)
         for segments, start, end in (

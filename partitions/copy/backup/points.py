@@ -181,9 +181,10 @@ def _unavailable(
         for index, fault in enumerate(point.faults)
         if fault.kind is CopyFaultKind.UNAVAILABLE
     }
-    for topic, partition, copy, span in point.partitions() if indexes else ():
-        if (index := indexes.get((topic.name, partition.partition))) is not None:
-            yield index, partition, copy, span
+    if indexes:
+        for topic, partition, copy, span in point.partitions():
+            if (index := indexes.get((topic.name, partition.partition))) is not None:
+                yield index, partition, copy, span
 
 
 def _with_offsets(

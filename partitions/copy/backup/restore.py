@@ -492,10 +492,11 @@ class BackupRestore:
             found = next(
                 (t for t in point.description.topics if t.name == point.description.registry), None
             )
-            for topic, partition, copy, span in point.partitions() if point.version == 1 else ():
-                if not found and len(topic.partitions) == 1 and topic.tombstones_ms is not None:
-                    folder = layout.folder_of(partition, copy.generation)
-                    found = topic if await self._holds_schemas(folder, span) else None
+            if point.version == 1:
+                for topic, partition, copy, span in point.partitions():
+                    if not found and len(topic.partitions) == 1 and topic.tombstones_ms is not None:
+                        folder = layout.folder_of(partition, copy.generation)
+                        found = topic if await self._holds_schemas(folder, span) else None
             self._registries[id(point)] = found
         return self._registries[id(point)]
 

@@ -191,19 +191,20 @@ class BackupTarget:
         self._audited, missing = await audit(self._repository, cycles.point)
         if missing and cycles.key < (await DecisionLog(self._repository).read()).oldest_point:
             raise Outdated("a concurrent prune has invalidated this backup cycle")
-        for topic, topic_partition, copy, _ in cycles.point.partitions() if missing else ():
-            if (
-                (lost := missing.get(topic_partition))
-                and (span := spans.get(topic_partition))
-                and lost.end > span.start
-            ):
-                lowest[topic_partition] = copy.generation + 1
-                text = (
-                    f"{topic.name}-{topic_partition.partition}: the backup has lost "
-                    f"{offsets_text(lost.start, lost.end)}; the partition is copied anew"
-                )
-                if text not in cycles.damage:
-                    cycles.damage.append(text)
+        if missing:
+            for topic, topic_partition, copy, _ in cycles.point.partitions():
+                if (
+                    (lost := missing.get(topic_partition))
+                    and (span := spans.get(topic_partition))
+                    and lost.end > span.start
+                ):
+                    lowest[topic_partition] = copy.generation + 1
+                    text = (
+                        f"{topic.name}-{topic_partition.partition}: the backup has lost "
+                        f"{offsets_text(lost.start, lost.end)}; the partition is copied anew"
+                    )
+                    if text not in cycles.damage:
+                        cycles.damage.append(text)
         return lowest
 
     async def held(self) -> Collection[str]:
@@ -303,11 +304,13 @@ def _refusal(chunk: CopyChunk) -> CopyFaultCause | None:
     """Return a fault if the chunk has a batch that is too large for any cluster to import, and
     otherwise None."""
     limit = imported.BATCH_BYTES_MAX
-    for header, _ in split_batches(chunk.batches) if len(chunk.batches) > limit else ():
-        if header.size > limit:
-            text = (
-                f"offsets from {chunk.start} on are not copied: the batch at offset "
-                f"{header.base_offset} has {header.size} bytes, and a restore takes up to {limit}"
-            )
-            return CopyFaultCause(CopyFaultKind.DAMAGED, chunk.start, -1, text)
+    if len(chunk.batches) > limit:
+        for header, _ in split_batches(chunk.batches):
+            if header.size > limit:
+                text = (
+                    f"offsets from {chunk.start} on are not copied: the batch at offset "
+                    f"{header.base_offset} has {header.size} bytes, and a restore takes up to "
+                    f"{limit}"
+                )
+                return CopyFaultCause(CopyFaultKind.DAMAGED, chunk.start, -1, text)
     return None

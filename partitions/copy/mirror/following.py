@@ -367,8 +367,9 @@ class MirrorTarget(ClusterTarget):
     async def _change_settings(
         self, topic: SourceTopic, own: Mapping[str, str], changes: Mapping[str, str | None]
     ) -> None:
-        for text in self._settings.kept(topic, own).values() if changes else ():
-            self.differs(text)
+        if changes:
+            for text in self._settings.kept(topic, own).values():
+                self.differs(text)
         await self._settings.follow(topic, own, changes, partial(self._alter, topic))
 
     async def _write_delay_topics(

@@ -220,9 +220,12 @@ class Promotion:
         )
         found += await self._of_groups(source, now.description)
         topics = {topic.name: topic for topic in now.description.topics}
-        for some in pages(current, _AT_ONCE) if not found else ():
-            works = {each: self._tail(source, topics[each.topic], each.partition) for each in some}
-            found += filter(None, results(await self._target.gather(works)).values())
+        if not found:
+            for some in pages(current, _AT_ONCE):
+                works = {
+                    each: self._tail(source, topics[each.topic], each.partition) for each in some
+                }
+                found += filter(None, results(await self._target.gather(works)).values())
         return list(dict.fromkeys(found))
 
     async def _of_groups(self, source: Client, there: ClusterDescription) -> list[str]:

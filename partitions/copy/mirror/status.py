@@ -331,13 +331,16 @@ def _of_presumed_copies(
     topics because their last records equal the source's. That does not prove that the groups'
     offsets were copied too.
     """
-    for each in compare(there, here).findings if there.topics else ():
-        if each.subject is CopySubject.GROUP and each.verdict in (
-            CopyVerdict.BEHIND,
-            CopyVerdict.DIFFERENT,
-        ):
-            text = f"{each.text}; an open topic is not mirrored: set the offset, or --exclude it"
-            yield ComparisonFinding(CopySubject.GROUP, CopyVerdict.DIFFERENT, text)
+    if there.topics:
+        for each in compare(there, here).findings:
+            if each.subject is CopySubject.GROUP and each.verdict in (
+                CopyVerdict.BEHIND,
+                CopyVerdict.DIFFERENT,
+            ):
+                text = (
+                    f"{each.text}; an open topic is not mirrored: set the offset, or --exclude it"
+                )
+                yield ComparisonFinding(CopySubject.GROUP, CopyVerdict.DIFFERENT, text)
 
 
 def _of_registry(

@@ -160,10 +160,11 @@ def _real(data: bytes) -> float | str:
         return _NOT_FINITE[str(number)]
     # For a 32-bit float, find the shortest decimal that reads back to the same bits, so that 0.1 is
     # not shown as 0.10000000149011612.
-    for digits in (6, 7, 8, 9) if len(data) == 4 else ():
-        with suppress(OverflowError):
-            if struct.pack("<f", short := float(f"{number:.{digits}g}")) == data:
-                return short
+    if len(data) == 4:
+        for digits in (6, 7, 8, 9):
+            with suppress(OverflowError):
+                if struct.pack("<f", short := float(f"{number:.{digits}g}")) == data:
+                    return short
     return number
 
 

@@ -154,8 +154,9 @@ class ProtoSource:
                 key=lambda one: one.options.map_entry and _MAP_MARKER not in one.reserved_name
             )
             _restore_features_of_maps(message)
-            for field in message.field if is_proto3 else ():
-                _restore_default(field)
+            if is_proto3:
+                for field in message.field:
+                    _restore_default(field)
             if _MAP_MARKER in message.reserved_name:
                 message.reserved_name.remove(_MAP_MARKER)
                 message.options.map_entry = True

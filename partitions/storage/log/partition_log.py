@@ -1076,10 +1076,11 @@ class PartitionLog:
         `log.catalog` will lack those entries too. That is safe, because only later jobs write it
         without them.
         """
-        for segment in reversed(self._segments) if self._tier_unsaved else ():
-            if segment.last_index < self._tier_saved:
-                break
-            segment.tables.tier_saved(self.tier.index)
+        if self._tier_unsaved:
+            for segment in reversed(self._segments):
+                if segment.last_index < self._tier_saved:
+                    break
+                segment.tables.tier_saved(self.tier.index)
         self._tier_saved, self._tier_unsaved = self.tier.index, 0
 
     def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:

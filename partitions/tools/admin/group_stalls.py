@@ -27,8 +27,9 @@ async def stalls(client: Client, group: str, progress: GroupProgress) -> StallsR
     except ClientError:  # such as from Kafka, or an earlier release
         activity = None
     rows = await _holding_records(client, progress)
-    for each in activity.pending_offsets if activity else ():
-        rows.append(_row(TopicPartition(each.topic, each.partition), None, each.producer_id))
+    if activity:
+        for each in activity.pending_offsets:
+            rows.append(_row(TopicPartition(each.topic, each.partition), None, each.producer_id))
     known = await of_producers(client, {x for row in rows if (x := row["producer_id"]) is not None})
     for row in rows:
         if row["producer_id"] is not None and (found := known.get(row["producer_id"])):

@@ -227,14 +227,15 @@ def _outages(
     unreachable = {row["id"] for row in rows if row["reason"]}
     stalled = {node for node, view in views.items() if view.stores_nothing}
     failing: dict[str, list[str]] = {}
-    for topic, p in partitions if unreachable or stalled else ():
-        if (name := f"{topic}-{p.partition_index}") in leaderless:
-            continue
-        own = stalled.intersection(p.replica_nodes)
-        if p.leader_id in unreachable:
-            failing.setdefault("the leader is out of reach", []).append(name)
-        elif own and 2 * len(own.union(p.offline_replicas)) >= len(p.replica_nodes):
-            failing.setdefault("no majority of the replicas can store a write", []).append(name)
+    if unreachable or stalled:
+        for topic, p in partitions:
+            if (name := f"{topic}-{p.partition_index}") in leaderless:
+                continue
+            own = stalled.intersection(p.replica_nodes)
+            if p.leader_id in unreachable:
+                failing.setdefault("the leader is out of reach", []).append(name)
+            elif own and 2 * len(own.union(p.offline_replicas)) >= len(p.replica_nodes):
+                failing.setdefault("no majority of the replicas can store a write", []).append(name)
     said = dict.fromkeys(text for view in views.values() for text in view.outages)
     return [*said, *(f"{cause}: {some_of(names)}" for cause, names in failing.items())]
 

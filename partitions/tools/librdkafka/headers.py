@@ -53,9 +53,10 @@ async def _headers_from(
     with suppress(ClientError, KafkaError):  # the batches before it count
         part = await fetch(client, partition, first, max_bytes=FETCH_BYTES)
         for _, batch, shown in with_visibility(part.records or b"", ()):
-            for record in iter_records(batch, errors="surrogateescape") if shown else ():
-                found[partition, record.offset] = record.headers
-                size += sum(len(name) + len(value or b"") + 1 for name, value in record.headers)
+            if shown:
+                for record in iter_records(batch, errors="surrogateescape"):
+                    found[partition, record.offset] = record.headers
+                    size += sum(len(name) + len(value or b"") + 1 for name, value in record.headers)
             if len(found) > _RECORDS_KEPT or size > FETCH_BYTES:
                 break
     return found

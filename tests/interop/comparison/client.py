@@ -290,9 +290,10 @@ def errors(value: Any) -> list[int]:
     if isinstance(value, list | tuple):
         return [code for each in value for code in errors(each)]
     found = []
-    for name in value.__slots__ if isinstance(value, wire.Message) else ():
-        inner = getattr(value, name)
-        found += [inner] if name.endswith("error_code") and inner else errors(inner)
+    if isinstance(value, wire.Message):
+        for name in value.__slots__:
+            inner = getattr(value, name)
+            found += [inner] if name.endswith("error_code") and inner else errors(inner)
     return found
 
 

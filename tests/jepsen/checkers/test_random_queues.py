@@ -30,8 +30,9 @@ def acknowledged(history: list[Op]) -> list[Op]:
 def lose(history: list[Op], random: Random) -> None:
     _, _, record = random.choice(acknowledged(history)).value[0]
     for op in history:
-        for _, records in polled(op.value) if op.f in ("poll", "txn") else ():
-            records[:] = [each for each in records if each[1] != record[1]]
+        if op.f in ("poll", "txn"):
+            for _, records in polled(op.value):
+                records[:] = [each for each in records if each[1] != record[1]]
 
 
 def skip(history: list[Op], random: Random) -> None:

@@ -228,19 +228,20 @@ def _fitting(op: Op, shape: Shape) -> Iterator[tuple[str, str, tuple[Any, ...]]]
         yield from ((kind, "", ()) for kind in ("drop", "double", "fail", "advance", "delay"))
     for part, text in shape.parts.items():
         names, *steps = text.split()
-        for path, found in _walk(op.value, steps, (0,)) if op.f in names.split("|") else ():
-            if isinstance(found, dict):
-                yield from (("drop", part, (*path, key)) for key in found)
-            elif isinstance(found, list):
-                for place in range(len(found)):
-                    differs = place > 0 and found[place] != found[place - 1]
-                    kinds = ("drop", "double", "reorder")[: 3 if differs else 2]
-                    yield from ((kind, part, (*path, place)) for kind in kinds)
-            else:
-                yield from (
-                    (kind, part, path)
-                    for kind in ("change", "invent", "lower")[: 3 if part == "progress" else 2]
-                )
+        if op.f in names.split("|"):
+            for path, found in _walk(op.value, steps, (0,)):
+                if isinstance(found, dict):
+                    yield from (("drop", part, (*path, key)) for key in found)
+                elif isinstance(found, list):
+                    for place in range(len(found)):
+                        differs = place > 0 and found[place] != found[place - 1]
+                        kinds = ("drop", "double", "reorder")[: 3 if differs else 2]
+                        yield from ((kind, part, (*path, place)) for kind in kinds)
+                else:
+                    yield from (
+                        (kind, part, path)
+                        for kind in ("change", "invent", "lower")[: 3 if part == "progress" else 2]
+                    )
 
 
 def _walk(value: Any, steps: list[str], path: tuple[Any, ...]) -> Iterator[tuple[Any, Any]]:

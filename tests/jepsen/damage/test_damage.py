@@ -100,9 +100,10 @@ def _lose_each_doubtful_record(history: list[Op]) -> int:
             if is_unknown
             else ()
         )
-        for lost in sent if len(sent) > 1 and sent <= read else ():
-            tried += 1
-            assert not is_valid([_without(each, lost) for each in history], "txn")
+        if len(sent) > 1 and sent <= read:
+            for lost in sent:
+                tried += 1
+                assert not is_valid([_without(each, lost) for each in history], "txn")
     return tried
 
 

@@ -364,13 +364,14 @@ class JobsClient:
         jobs = self._jobs.records[value["key"]]
         mine = [(jobs[offset], kind) for offset, kind in value["done"]]
         refused = any(not self._jobs.is_held(job, self) for job, _ in mine)
-        for job, kind in [] if refused else mine:
-            if kind == RELEASE:
-                self._jobs.release(job)
-            elif kind == REJECT:
-                self._jobs.fail(job)
-            elif kind == ACCEPT:
-                self._jobs.accept(job)
+        if not refused:
+            for job, kind in mine:
+                if kind == RELEASE:
+                    self._jobs.release(job)
+                elif kind == REJECT:
+                    self._jobs.fail(job)
+                elif kind == ACCEPT:
+                    self._jobs.accept(job)
         if f == "poll":
             records = self._poll(jobs, value["count"])
             return {**value, "refused": refused, "node": 1, "records": records}

@@ -61,11 +61,12 @@ def sources() -> Iterator[Path]:
 def error_names(path: Path) -> Iterator[str]:
     """X of every `ErrorCode.X` in the module."""
     text = path.read_text(encoding="utf-8")
-    for node in ast.walk(ast.parse(text)) if "ErrorCode" in text else ():
-        if (
-            isinstance(node, ast.Attribute)
-            and isinstance(node.value, ast.Name)
-            and node.value.id == "ErrorCode"
-            and node.attr in ErrorCode.__members__
-        ):
-            yield node.attr
+    if "ErrorCode" in text:
+        for node in ast.walk(ast.parse(text)):
+            if (
+                isinstance(node, ast.Attribute)
+                and isinstance(node.value, ast.Name)
+                and node.value.id == "ErrorCode"
+                and node.attr in ErrorCode.__members__
+            ):
+                yield node.attr

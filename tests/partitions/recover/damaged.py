@@ -116,10 +116,11 @@ class Damaged:
         """The file, the position and the header of the batch with this offset."""
         for path, data in content(self.disk, self.path).items():
             position = 0
-            for header, _ in split_batches(data) if path.endswith(".log") else ():
-                if header.base_offset <= offset < header.next_offset:
-                    return path, position, header
-                position += header.size
+            if path.endswith(".log"):
+                for header, _ in split_batches(data):
+                    if header.base_offset <= offset < header.next_offset:
+                        return path, position, header
+                    position += header.size
         raise AssertionError(offset)
 
     def flip(self, offset, at=-2, bit=0):
@@ -169,9 +170,10 @@ class Damaged:
                 (x.first_offset, x.producer_id) for x in log.aborted_transactions(offset, data)
             ]
             for header, batch, is_visible in with_visibility(data, aborted):
-                for record in iter_records(batch) if is_visible else ():
-                    assert record.value.startswith(value(record.offset))
-                    found += [record.offset] * (record.offset >= offset)
+                if is_visible:
+                    for record in iter_records(batch):
+                        assert record.value.startswith(value(record.offset))
+                        found += [record.offset] * (record.offset >= offset)
                 end = header.next_offset
             offset = end
         return found

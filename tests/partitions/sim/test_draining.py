@@ -288,8 +288,9 @@ def test_a_follower_that_stores_nothing_holds_up_no_drain(which: int, is_written
     follower = [each for each in cluster.running() if each is not leader][which]
     led_here = [number for number, node in enumerate(leaders(cluster)) if node == leader.node]
     follower.hang_disk()
-    for number in led_here if is_written else ():
-        cluster.run(cluster.client().produce("t", number, BATCH))
+    if is_written:
+        for number in led_here:
+            cluster.run(cluster.client().produce("t", number, BATCH))
     leader.broker.draining.leave(lambda: None)
     limit_us = cluster.reactor.now_us() + 2_000_000
     assert cluster.reactor.run_until(lambda: not leads(cluster, leader.node), limit_us=limit_us)

@@ -83,20 +83,21 @@ async def _sampled(client: Client, name: str, ends: Sequence[tuple[int, int]]) -
     steps = max(1, SAMPLES // len(ends))
     for number, (start, end) in enumerate(ends):
         offsets = {start + (end - 1 - start) * step // steps for step in range(steps + 1)}
-        for offset in sorted(offsets) if start < end else ():
-            partition = TopicPartition(name, number)
-            try:
-                found = await records.fetch(client, partition, offset, max_bytes=_SAMPLE_BYTES)
-            except ClientError as error:
-                if error.code is ErrorCode.OFFSET_OUT_OF_RANGE:  # retention was faster
-                    continue
-                raise Failed(
-                    f"the records are restored, but cannot be read to reserve their schema ids: "
-                    f"{error}"
-                ) from error
-            for record in _records_in(found.records or b""):
-                keys.add((record.key or b"")[:_PREFIX_BYTES])
-                values.add((record.value or b"")[:_PREFIX_BYTES])
+        if start < end:
+            for offset in sorted(offsets):
+                partition = TopicPartition(name, number)
+                try:
+                    found = await records.fetch(client, partition, offset, max_bytes=_SAMPLE_BYTES)
+                except ClientError as error:
+                    if error.code is ErrorCode.OFFSET_OUT_OF_RANGE:  # retention was faster
+                        continue
+                    raise Failed(
+                        "the records are restored, but cannot be read to reserve their schema ids: "
+                        f"{error}"
+                    ) from error
+                for record in _records_in(found.records or b""):
+                    keys.add((record.key or b"")[:_PREFIX_BYTES])
+                    values.add((record.value or b"")[:_PREFIX_BYTES])
     return ids_in(keys) | ids_in(values)
 
 

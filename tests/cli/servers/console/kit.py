@@ -62,8 +62,9 @@ class Tab:
 
     async def get(self, path: str, *, cached: bool = False, **headers: str) -> Reply:
         """Unless `cached`, the brokers are asked again."""
-        for account in () if cached else self.site.accounts.values():
-            account.forget()
+        if not cached:
+            for account in self.site.accounts.values():
+                account.forget()
         return await self.request("GET", path, **headers)
 
     async def data(self, path: str) -> Any:

@@ -186,11 +186,12 @@ def _serial(history: list[Op], *, times: bool) -> bool:
 def _replays(order: Iterable[HistoryCall]) -> bool:
     lists: dict[str, list[int]] = {"x": [], "y": []}
     for _, end in order:
-        for f, key, value in end.value if end else ():
-            if f == "append":
-                lists[key].append(value)
-            elif end and end.type == OK and value != lists[key]:
-                return False
+        if end:
+            for f, key, value in end.value:
+                if f == "append":
+                    lists[key].append(value)
+                elif end and end.type == OK and value != lists[key]:
+                    return False
     return True
 
 

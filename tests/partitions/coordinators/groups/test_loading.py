@@ -123,10 +123,11 @@ def one_by_one(log: FakeReplica) -> CommittedGroups:
     """By definition."""
     books = CommittedGroups()
     for number, batch in enumerate(log.batches):
-        for found in iter_records(batch) if counts(log, number) else ():
-            change = decode(found.key, found.value)
-            if change is not None and found.offset >= log.log_start_offset:
-                books.apply(change)
+        if counts(log, number):
+            for found in iter_records(batch):
+                change = decode(found.key, found.value)
+                if change is not None and found.offset >= log.log_start_offset:
+                    books.apply(change)
     return books
 
 

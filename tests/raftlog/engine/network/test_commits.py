@@ -15,8 +15,9 @@ INTERVAL_S = TIMING.heartbeat_us / 1e6
 
 def asleep(groups: int = 1, *, coalesces: bool = True) -> Rig:
     rig = Rig(1, groups=groups)
-    for node in rig.nodes if coalesces else ():
-        node.engine.coalesce_commits()
+    if coalesces:
+        for node in rig.nodes:
+            node.engine.coalesce_commits()
     for group in rig.group_ids:
         rig.wait_leader(group)
     rig.run(1)

@@ -51,8 +51,9 @@ class Group:
         return {"group_id": self.id, "member_id": member.id, "instance_id": member.instance}
 
     def _count(self, assignment) -> None:
-        for each in assignment.topic_partitions if self.shares else ():
-            each.partitions = list(range(len(each.partitions)))
+        if self.shares:
+            for each in assignment.topic_partitions:
+                each.partitions = list(range(len(each.partitions)))
 
     def add(self, instance: str | None = None) -> Member:
         self.added += 1
