@@ -85,8 +85,6 @@ async def _read_exactly(sock: socket.socket, count: int) -> bytes:
             await wait_readable(sock)
             continue
         if not more:
-            raise ConnectionResetError(
-                "connection closed during the handshake, maybe by a broker of another cluster"
-            )
+            raise ConnectionResetError("the other side hung up during the handshake: see its log")
         data += more
     return data

@@ -22,6 +22,7 @@ from raftlog.engine.network.handshake import BULK, CONTROL, MAGIC, Hello, encode
 from raftlog.errors import PeerFault
 from raftlog.host import Mesh, PeerAddress
 from raftlog.host import mesh as mesh_module
+from raftlog.host.authentication import read_hello_frame
 from raftlog.host.limited_log import ADDRESS_LINES_MAX, Complaints
 from raftlog.host.mesh import PeerTls, check_node
 from raftlog.testing import VirtualDisk
@@ -595,3 +596,11 @@ async def test_a_cluster_changes_to_tls_one_node_at_a_time(
         address = PeerAddress("127.0.0.1", peers[other].port)
         peers[dials].mesh.set_peers({other: address})
         await until(lambda: one.has_connected(1) and two.has_connected(1))
+
+
+async def test_no_cause_is_guessed_when_a_peer_hangs_up() -> None:
+    """A member that waits for disk space does that, and so does a broker of another cluster."""
+    ours, theirs = socket.socketpair()
+    theirs.close()
+    with ours, pytest.raises(ConnectionResetError, match=r"handshake: see its log$"):
+        await read_hello_frame(ours)
