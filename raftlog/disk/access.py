@@ -47,7 +47,7 @@ def explain(error: OSError, path: str) -> None:
     space that `df` does not show, add to its text what has run out."""
     if error.errno in DENIED:
         raise AccessDenied(error.errno, error.strerror, path) from None
-    if error.errno in DISK_FULL and (shortage := _shortage(error.errno, path)):
+    if error.errno in DISK_FULL and (shortage := _shortage(error.errno, error.filename or path)):
         error.strerror = f"{error.strerror} ({shortage})"
 
 
@@ -55,7 +55,7 @@ def _shortage(code: int | None, path: str) -> str:
     if code == errno.EDQUOT:
         return "a quota is used up, whatever `df` shows: the way out is to raise the quota"
     try:
-        usage = os.statvfs(os.path.dirname(path))
+        usage = os.statvfs(os.path.dirname(path) or ".")
     except OSError:
         return ""
     if usage.f_files > 0 and usage.f_favail == 0:

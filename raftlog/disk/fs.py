@@ -41,9 +41,10 @@ def _call(function: Callable[..., Any], path: str, *args: object) -> Any:
         raise
 
 
-def _make_directory(path: str) -> None:
+def make_directory(path: str, mode: int = 0o700) -> None:
+    """Create a directory and its parents if they are missing. An error names its cause."""
     try:
-        _call(os.makedirs, path, 0o700, True)
+        _call(os.makedirs, path, mode, True)
     except FileExistsError:
         try:
             _call(os.stat, path)  # A failed file system raises its own error here.
@@ -209,7 +210,7 @@ class OsFileSystem:
     def __init__(self, root: str | os.PathLike[str], *, sync: bool = True) -> None:
         self.root = Path(root)
         self._syncs = sync
-        _make_directory(str(self.root))
+        make_directory(str(self.root))
         self._prefix = f"{self.root}/"  # joining Paths takes 50 times as long
         self.opened = OpenFiles()
         self.has_other_writer = False
@@ -267,7 +268,7 @@ class OsFileSystem:
         made = self.root
         for name in filter(None, path.split("/")):
             made /= name
-            _make_directory(str(made))
+            make_directory(str(made))
 
     def rename(self, old: str, new: str) -> None:
         """Replace `new` by `old` atomically."""

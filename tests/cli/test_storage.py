@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import errno
 import json
+import os
 import re
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -242,3 +245,21 @@ def test_what_no_cluster_can_have_is_not_formatted(quorate, tmp_path, more, reas
     refused = format_(quorate, tmp_path / "data", *more)
     assert (refused.code, reason in refused.err) == (ExitCode.USAGE, True), refused.err
     assert not (tmp_path / "data").exists()
+
+
+@pytest.mark.parametrize("data", ["data", "var/lib/data"])
+def test_format_names_inodes_when_none_is_left(quorate, tmp_path, monkeypatch, data):
+    def mkdir(path, mode=0):
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), path)
+
+    def statvfs(path):
+        os.stat(path)  # The real one also fails for a missing directory.
+        return SimpleNamespace(f_files=90, f_favail=0)
+
+    monkeypatch.chdir(tmp_path)
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "mkdir", mkdir)
+        patch.setattr(os, "statvfs", statvfs)
+        result = format_(quorate, Path(data))
+    assert result.code == ExitCode.PRECONDITION
+    assert "no free inodes" in result.err

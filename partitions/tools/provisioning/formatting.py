@@ -11,7 +11,7 @@ from metadata.cluster.errors import RecordError
 from metadata.cluster.records import ClusterCreated, FirstUser, VotersSet
 from metadata.quorum.first_users import write_first_users
 from partitions.tools.errors import Invalid, PreconditionFailed
-from raftlog.disk.fs import OsFileSystem
+from raftlog.disk.fs import OsFileSystem, make_directory
 from raftlog.disk.known_peers import FORMATTING_BYTES
 from raftlog.disk.properties import (
     FILE_NAME,
@@ -69,7 +69,7 @@ def format_directory(
         encode_properties(wanted)
         if not (data / FILE_NAME).exists():
             _check_for_metadata(wanted)
-        data.mkdir(parents=True, exist_ok=True)
+        make_directory(str(data), 0o777)
         fs = OsFileSystem(data)
         if not fs.exists(FILE_NAME):
             # The properties file marks the directory as formatted, so it is written last. A crash
