@@ -173,19 +173,16 @@ class Kafka:
         """Create the topics, schemas and other resources that `file` declares, by running the
         command `quorate apply` on it. Topics get at most as many replicas as there are brokers.
         Raises RuntimeError with the command's error output if it fails."""
+        path = os.path.abspath(file)
         options = [f"--max-replicas={self.bootstrap.count(',') + 1}"]
         if _has_schemas(Path(file)):
             for registry in self._registries[-1:]:  # It is not the test that asks for it.
                 registry.bootstrap = self._own_bootstrap
             options.append(f"--schema-registry={self.schema_registry}")
-        self._run("apply", os.path.abspath(file), *options)
-
-    def _run(self, *arguments: str, or_code: int = 0) -> None:
-        """Run `quorate` on these brokers. Raises RuntimeError with its error output if it fails."""
         cluster = f"--bootstrap={self._own_bootstrap}", f"--client-config={self._client_config}"
-        command = _command("cli.main", *arguments, *cluster, *OF_CLIENTS)
+        command = _command("cli.main", "apply", path, *options, *cluster, *OF_CLIENTS)
         done = subprocess.run(command, input=b"", capture_output=True, check=False)
-        if done.returncode not in (0, or_code):
+        if done.returncode:
             raise RuntimeError(done.stderr.decode(errors="replace").strip())
 
     def topics(self) -> set[str]:

@@ -55,11 +55,6 @@ class FaultInjector:
         self._requests_before = 0
         self.wait_for_metadata = brokers.wait_for_metadata
 
-    def serve_at(self, port: int) -> str:
-        """Open a fixed port of the running cluster, and return the new bootstrap servers."""
-        self._brokers.serve_at(port)
-        return str(self._brokers.document()["bootstrap"])
-
     def begin_test(self) -> None:
         """Start a new log of faults."""
         self._began = monotonic()

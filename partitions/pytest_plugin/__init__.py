@@ -2,6 +2,7 @@
 
 - `fixtures` has the fixtures, and `plugin` registers the settings and the other modules' hooks.
 - `clusters` keeps the session's clusters, and `fixed_port` starts the one at `kafka_port` early.
+  `scan` predicts its size from the source of the tests.
 - `marks` reads a test's marks, and `faults` injects faults into marked tests.
 - `cleanup` keeps tests from affecting each other, and `hints` explains where that has hurt a
   client. `outcome` knows whether the current test has failed.

@@ -8,7 +8,6 @@ from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from importlib import import_module
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -29,9 +28,6 @@ OF_THE_SESSION = (
     "whole session: use only `kafka`, or put `kafka_settings` or `kafka_secure` into pytest's "
     "settings"
 )
-DIFFERS = 7
-"""The exit code of a restore that has all records, but reports a difference. For example, it turns
-retention off for a topic with old timestamps."""
 FURTHER_MAX = 2
 """At most this many clusters with other settings than the session's are kept running."""
 
@@ -72,7 +68,8 @@ class SessionClusters:
         """Whether some collected test uses the fixture `kafka_broker` directly, or the port."""
         self.shared_size = 0
         """If tests that are marked for fault injection use the fixture `kafka_broker`, this is the
-        number of brokers in that fixture's cluster. Otherwise it is 0."""
+        number of brokers in that fixture's cluster. Otherwise it is 0. With a fixed port, it
+        starts as a prediction, which stays unless a collected test needs another number."""
         self._clusters: dict[tuple[int, ClusterOptions], tuple[Kafka, ExitStack]] = {}
         """The running clusters by size and options, the most recently used last."""
         self._refused: dict[tuple[int, ClusterOptions], str] = {}
@@ -140,7 +137,7 @@ class SessionClusters:
             with suppress(ValueError, KeyError):  # a wrong mark fails its own test
                 sizes.append(arguments_of(item)["brokers"])
         if sharing:
-            self.shared_size = max(sizes, default=BROKERS)
+            self.shared_size = max(sizes, default=self.shared_size or BROKERS)
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
@@ -195,30 +192,8 @@ class SessionClusters:
             except RuntimeError as error:
                 raise pytest.fail.Exception(str(error), pytrace=False) from None
 
-    def replace_early_broker(self) -> None:
-        """Replace the broker that was started before the collection, if the tests turn out to need
-        another cluster. A backup carries over what the project has created during its imports."""
-        early, wanted = self.session_broker(), (self.shared_size, self.session_options())
-        if wanted in self._clusters:
-            return
-        # In the secure mode, the project has had no credentials with which to create anything.
-        topics = set() if early._security else early.topics()
-        with TemporaryDirectory(prefix="quorate-backup-") as backup:
-            if topics:
-                early._run("backup", "create", backup, "--no-store")
-            self.stop()
-            # A cluster with faults opens the port only after the restore. The project's clients
-            # would reconnect, and create their topics anew.
-            cluster = self.cluster(*wanted, 0 if self.shared_size else self.port)
-            if topics:
-                replicas = f"--replication-factor={min(self.shared_size or 1, BROKERS)}"
-                cluster._run("backup", "restore", backup, "--no-store", replicas, or_code=DIFFERS)
-        if self.setting("kafka_apply"):  # The new cluster's registry needs this name.
-            cluster.delete_topics(topics & {"_schemas"})
-        if self.shared_size:
-            cluster._wait_for_metadata()
-            cluster.bootstrap = cluster._do("serve_at", self.port)
-        self.session_broker()
+    def suits_the_tests(self) -> bool:
+        return (self.shared_size, self.session_options()) in self._clusters
 
     def stop(self) -> None:
         self.session = None

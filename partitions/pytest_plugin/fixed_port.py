@@ -18,9 +18,15 @@ import pytest
 
 from .clusters import SessionClusters
 from .overrides import setting_help
+from .scan import predicted_size
 
 PORT_HELP = "A fixed port on localhost for the session's Kafka brokers, which then always start."
 START_ERRORS = TypeError, ValueError, RuntimeError, pytest.UsageError, pytest.fail.Exception
+RESTARTED = (
+    "the brokers at `kafka_port` do not suit the collected tests, so they restart empty: what the "
+    "imports have created is lost. To avoid this, write `pytest.mark.bad_day(brokers=N)` with one "
+    "literal N in your tests or conftest.py, and do not change `kafka_settings` in code"
+)
 ONE_WORKER = (
     "kafka_port: {} workers of xdist cannot share port {}, because each has its own brokers: run "
     "with `-n 0`, or use `kafka.bootstrap` in place of a fixed port"
@@ -40,7 +46,7 @@ class FixedPort:
     def _holding_errors(self) -> Iterator[None]:
         try:
             yield
-        except START_ERRORS as error:
+        except (*START_ERRORS, pytest.PytestWarning) as error:  # `-W error` raises warnings.
             self._error = f"kafka_port: {error}"
 
     def _raise_error(self) -> None:
@@ -59,7 +65,8 @@ class FixedPort:
             if clusters.port and is_controller:
                 clusters.stop()  # It runs if only a conftest.py has asked for workers.
                 import_module("..fixture.ports", __package__).check(clusters.port)
-            elif clusters.port:
+            elif clusters.port and not clusters.session:
+                clusters.shared_size = predicted_size(self._config)
                 clusters.session_broker()
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
@@ -79,7 +86,7 @@ class FixedPort:
         """Give the port up as soon as a conftest.py has declared its own `kafka_port`."""
         if (self._clusters.port or self._error) and not self._is_our_setting():
             self._clusters.stop()
-            self._clusters.port, self._error = 0, ""
+            self._clusters.port, self._clusters.shared_size, self._error = 0, 0, ""
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_sessionstart(self) -> None:
@@ -94,15 +101,14 @@ class FixedPort:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session: pytest.Session) -> None:
-        """Start the cluster for tests with faults, outside of any test's time limit."""
-        if (
-            self._clusters.port
-            and session.items
-            and not self._error
-            and not self._config.option.collectonly
-        ):
+        """Restart the brokers if the prediction was wrong, outside of any test's time limit."""
+        clusters, config = self._clusters, self._config
+        if clusters.port and session.items and not self._error and not config.option.collectonly:
             with self._holding_errors():
-                self._clusters.replace_early_broker()
+                if not clusters.suits_the_tests():
+                    config.issue_config_time_warning(pytest.PytestWarning(RESTARTED), stacklevel=2)
+                    clusters.stop()
+                    clusters.session_broker()
             self._raise_error()
 
     @pytest.hookimpl(tryfirst=True)

@@ -17,12 +17,13 @@ MARKERS = (
 ARGUMENTS = {"kafka_broker": (), "bad_day": ("brokers",), "nemesis": ("seed", "faults", "brokers")}
 KEYWORDS = ("settings", "secure")
 """The arguments that all marks have, only by name."""
+FOR_FAULTS = ("bad_day", "nemesis")
 BROKERS = 3
 
 
 def is_marked(item: pytest.Item) -> bool:
     """Return whether the test is marked for faults."""
-    return any(map(item.get_closest_marker, ("bad_day", "nemesis")))
+    return any(map(item.get_closest_marker, FOR_FAULTS))
 
 
 def marks_with_options(item: pytest.Item) -> list[pytest.Mark]:

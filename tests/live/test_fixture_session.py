@@ -323,15 +323,12 @@ def test_without_a_fixture():
     assert send() is None
 
 def test_without_losing_what_the_import_made():
-    from confluent_kafka import Consumer, TopicPartition
-    from conftest import CLUSTER, producer
+    from conftest import acknowledged, member
 
-    producer.produce("early", "second", partition=1)
-    assert producer.flush(60) == 0
-    consumer = Consumer(CLUSTER | {"group.id": "reader"})
-    consumer.assign([TopicPartition("early", 1, 0)])
-    assert [each.value() for each in consumer.consume(2, 60)] == [b"first", b"second"]
-    consumer.close()
+    assert acknowledged
+    assert [each.value() for each in member.consume(len(acknowledged), 60)] == acknowledged
+    assert not any(each.error for each in member.commit(asynchronous=False))
+    member.close()
 
 @pytest.mark.kafka_broker(settings={"num.partitions": 2})
 def test_other_cluster(kafka):
@@ -349,8 +346,8 @@ def test_faults(kafka):
 
 
 CONNECTS_ON_IMPORT = """
-import os, socket, sys
-from confluent_kafka import Producer, admin
+import os, socket, sys, threading
+from confluent_kafka import Consumer, Producer, admin
 
 CLUSTER = {"bootstrap.servers": "127.0.0.1:PORT", "log_level": 0}
 is_controller = "-n1" in sys.argv and "PYTEST_XDIST_WORKER" not in os.environ
@@ -358,10 +355,29 @@ with socket.socket() as probe:
     assert bool(probe.connect_ex(("127.0.0.1", PORT))) == is_controller
 if not is_controller:
     client = admin.AdminClient(CLUSTER)
-    client.create_topics([admin.NewTopic("early", 2)])["early"].result(60)
+    client.create_topics([admin.NewTopic("early", 1, 3)])["early"].result(60)
     producer = Producer(CLUSTER | {"enable.idempotence": True})
-    producer.produce("early", "first", partition=1, timestamp=1000)  # older than the retention
-    assert producer.flush(60) == 0
+    producer.produce("early", "first")
+    group = {"group.id": "reader", "group.protocol": "consumer", "auto.offset.reset": "earliest"}
+    member = Consumer(CLUSTER | group | {"enable.auto.commit": False})
+    member.subscribe(["early"])
+    assert member.poll(60).value() == b"first"
+    acknowledged, stop = [], threading.Event()
+
+    def delivered(error, record):
+        acknowledged.append(error or record.value())
+
+    def write():
+        while not (acknowledged and stop.wait(0.05)):
+            producer.produce("early", str(len(acknowledged)), on_delivery=delivered)
+            producer.flush(60)
+
+    writer = threading.Thread(target=write, daemon=True)
+    writer.start()
+
+    def pytest_runtest_setup():  # Otherwise the writer could meet a test's injected error.
+        stop.set()
+        writer.join()
 """
 SHOWS_THE_PORT = """
 import atexit, socket
@@ -382,9 +398,9 @@ def pytest_configure(config):
 """
 
 
-def run_at_port(project, port, *arguments, conftest=""):
+def run_at_port(project, port, *arguments, conftest="", tests=FIXED):
     (project / "conftest.py").write_text(conftest.replace("PORT", str(port)))
-    (project / "test_fixed.py").write_text(FIXED.replace("PORT", str(port)))
+    (project / "test_fixed.py").write_text(tests.replace("PORT", str(port)))
     (project / "pytest.ini").write_text(f"[pytest]\nkafka_port = {port}")
     return run(project, "test_fixed.py", *arguments, limit_s=SESSION_S)
 
@@ -395,6 +411,31 @@ def test_a_fixed_port_leads_to_the_cluster_of_the_session(project, arguments, co
     monkeypatch.delenv("PYTEST_XDIST_WORKER", raising=False)
     done = run_at_port(project, free_ports.pick(1)[0], *arguments, conftest=CONNECTS_ON_IMPORT)
     assert done.returncode == 0 and f"{count} passed" in done.stdout, done.stdout + done.stderr
+    assert "restart empty" not in done.stdout
+    assert left(project) == []
+
+
+COMPUTED = """
+import pytest
+from confluent_kafka import admin
+
+client = admin.AdminClient({"bootstrap.servers": "127.0.0.1:PORT", "log_level": 0})
+client.create_topics([admin.NewTopic("early", 1)])["early"].result(60)
+assert len(client.list_topics(timeout=60).brokers) == 1
+
+@getattr(pytest.mark, "bad_day")
+def test_faults(kafka):
+    assert ":PORT" in kafka.bootstrap and kafka.bootstrap.count(",") == 2
+    assert not kafka.topics()
+"""
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize(("warnings", "code"), [("default", 0), ("error::pytest.PytestWarning", 4)])
+def test_a_computed_mark_restarts_the_brokers_at_a_fixed_port(project, warnings, code):
+    done = run_at_port(project, free_ports.pick(1)[0], "-W", warnings, tests=COMPUTED)
+    said = done.stdout + done.stderr
+    assert done.returncode == code and "restart empty" in said, said
     assert left(project) == []
 
 
