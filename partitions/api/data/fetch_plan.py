@@ -64,6 +64,9 @@ The first partitions of a request are also read without yielding to the event lo
 FEW_RECORDS, FEW_BYTES = 16, 64 * 1024
 """A consumer that lags by at most `FEW_RECORDS` records gets up to `FEW_BYTES` at once, even if the
 broker has reached its limit of bytes to read in this iteration of the event loop."""
+SMALL_RESPONSE_BYTES = 64 * 1024
+"""A Fetch still gets this many bytes while slow consumers hold the memory for responses. A socket's
+buffer usually takes them at once, so that even a slow consumer does not hold them for long."""
 PATIENCE_US = 50_000
 """Once a Fetch has collected `min_bytes`, it waits at most this long for the partitions that are
 still being read. It then responds without them, and their I/O finishes in the background."""
@@ -290,7 +293,7 @@ class FetchPlan:
         targets = self.targets
         count = len(targets)
         answers = [_UNREAD] * count
-        available = self._available(0)
+        available, may_exceed = self._available(0)
         bytes_left = min(self.max_bytes, available)
         start = self._context.sequence if self._rotates or bytes_left < self.max_bytes else 0
         total, failed = 0, False
@@ -305,7 +308,7 @@ class FetchPlan:
             turn_bytes -= max(target.max_bytes, TURN_BYTES)
             # As in Kafka, the first batch of a response may exceed the limits, so that a consumer
             # always makes progress.
-            first, until = not total and available > 0, _NO_END if turn_bytes >= 0 else None
+            first, until = not total and may_exceed, _NO_END if turn_bytes >= 0 else None
             try:
                 answer = self._read_target(target, bytes_left - total, first, until)
             except (WouldBlock, _NoTurn) as error:
@@ -356,9 +359,9 @@ class FetchPlan:
             self._authorize(target)
         if target.error is None:
             self._find_replica(target)
-        available = self._available(held)
+        available, may_exceed = self._available(held)
         bytes_left = min(self.max_bytes, available) - total
-        return self._read_target(target, bytes_left, not total and available > 0, end)
+        return self._read_target(target, bytes_left, not total and may_exceed, end)
 
     def is_urgent(self, at: int, answer: _Part) -> bool:
         """Return whether the result of target `at` must be sent without waiting for `min_bytes`."""
@@ -370,14 +373,22 @@ class FetchPlan:
         replica = self.targets[at].replica
         return _NO_END if replica is None else readable_end(replica, self.isolation)
 
-    def _available(self, held: int) -> int:
-        """Return how many bytes the response may have under the quota and `response_budget`.
+    def _available(self, held: int) -> tuple[int, bool]:
+        """Return how many bytes the response may have under the quota and `response_budget`, and
+        whether its first batch may exceed that.
 
         `held` bytes of it are already counted in that budget.
         """
-        available = self._services.response_budget.available(self.address) + held
+        budget = self._services.response_budget
+        available = budget.available(self.address) + held
+        may_exceed = available > 0
+        if available < SMALL_RESPONSE_BYTES:
+            if budget.can_overdraw(SMALL_RESPONSE_BYTES - held, self.address):
+                available = SMALL_RESPONSE_BYTES
         allowed = self.quota_bytes()
-        return available if allowed is None else min(available, allowed)
+        if allowed is None:
+            return available, may_exceed
+        return min(available, allowed), may_exceed and allowed > 0
 
     def quota_bytes(self) -> int | None:
         """Return the bytes that the quota allows in a response: 0 if exceeded, None if unset."""

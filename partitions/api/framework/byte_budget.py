@@ -49,6 +49,13 @@ class ByteBudget:
         # behind the same proxy would not be read either.
         return min(free, share + share // (2 * OVERDRAFT_PARTS) - self._held[address])
 
+    def can_overdraw(self, size: int, address: str) -> bool:
+        """Return whether a small item of `size` bytes may be created although it is not
+        `available`. The last quarter of the overdraft stays free, so that `is_full` stays false."""
+        ceiling = self.limit + self.limit // OVERDRAFT_PARTS * 3 // 4
+        held = self._held.get(address, 0)
+        return self.used + size <= ceiling and held + size <= ceiling // ADDRESS_PARTS
+
     @property
     def is_contended(self) -> bool:
         """Return whether the memory in use has reached the limit, or any one client address has

@@ -38,10 +38,10 @@ def run(draw, seed=1):
     return story, findings.verdict().anomalies
 
 
-def linked(cluster, link):
+def linked(cluster, link, host="proxy0"):
     client = cluster.client()
     client.timeout_s = 300
-    cluster.world.client_links[client.address] = link._replace(host="proxy0")
+    cluster.world.client_links[client.address] = link._replace(host=host)
     return client
 
 
@@ -124,3 +124,31 @@ def test_slow_consumers_stop_no_producer_and_are_closed_only_below_the_minimum(s
         assert write_us(cluster, producer, 100) < QUICK_US
         assert budget.used > 4 * MIB
     assert bool(closed) == (speed < SLOWEST)
+
+
+@pytest.mark.parametrize("addresses", [1, 6])
+def test_slow_consumers_do_not_delay_small_fetches(addresses):
+    cluster = SlowClients(1, CrowdDraw(0, DEVICE)).cluster
+    budget = cluster.brokers[1].broker.sessions.response_budget
+    budget.limit = 32 * MIB
+    fast = linked(cluster, ClientLink())
+    start = cluster.run(fast.list_offsets(TOPIC, 0))
+    write_us(cluster, fast, 900_000)
+    end = cluster.run(fast.list_offsets(TOPIC, 0))
+    write_us(cluster, fast, 20_000)
+
+    async def consume(client):
+        while True:
+            await client.fetch(TOPIC, 0, start)
+
+    for number in range(80):
+        cluster.spawn(consume(linked(cluster, DEVICE, f"proxy{number % addresses}")))
+    available = []
+    for _ in range(40):
+        began_us = cluster.reactor.now_us() + US // 4
+        cluster.reactor.run_until(began_us)
+        available.append(budget.available("proxy0"))
+        assert cluster.run(fast.fetch(TOPIC, 0, end)).records
+        assert cluster.reactor.now_us() - began_us < QUICK_US
+        assert not budget.is_full("proxy0")
+    assert min(available) <= 0, "the crowd has not used up the memory"
