@@ -190,11 +190,12 @@ def test_quick_ranks_tests_by_imports_words_and_folders() -> None:
         Path("tests/web/test_prices.py"): "assert 'discount' in page",
         Path("tests/shop/test_orders.py"): "",
     }
-    graph = grimp.ImportGraph()
-    graph.add_import(importer="tests.shop.test_orders", imported="shop.orders")
+    script, graph = runpy.run_path(str(SCRIPTS / "ranking.py")), grimp.ImportGraph()
+    _, receipts, _, orders = map(script["module_name"], tests)
+    graph.add_import(importer=orders, imported="shop.orders")
     graph.add_import(importer="mail.receipts", imported="shop.orders")
-    graph.add_import(importer="tests.mail.test_receipts", imported="mail.receipts")
-    ranking = runpy.run_path(str(SCRIPTS / "ranking.py"))["Ranking"](tests, graph)
+    graph.add_import(importer=receipts, imported="mail.receipts")
+    ranking = script["Ranking"](tests, graph)
     first, *others = [each.stem for each in ranking.of(Path("shop/orders.py"), "max_discount = 5")]
     assert (first, sorted(others)) == ("test_orders", ["test_prices", "test_receipts"])
 

@@ -19,7 +19,7 @@ COUNTS = re.compile(
     "max_replicas|warmup_records|end_offset|sample|(console|fixture|registry|store)_port|"
     "after|backoff_factor|batch|before|broker|clients|count|deliveries|history|iterations|keep|last|lease|"
     "limit|node_id|nodes|offsets|pace|parallel|partitions?|port|processes|rate|replication_factor|revision|"
-    "seeds?|shift_by|start_offset|successor|times|to_offset|total|workers"
+    "bump_revision|seeds?|shift_by|start_offset|successor|times|to_offset|total|workers"
 )
 """Numbers without a unit. A new numeric option gets a type of `cli.input.values`, or is listed."""
 SAMPLES = {
