@@ -8,6 +8,7 @@ import itertools
 import math
 import os
 import shutil
+import threading
 import urllib.request
 from contextlib import suppress
 
@@ -32,13 +33,15 @@ class Disk:
         self.writes_left = math.inf
         self.code = errno.ENOSPC
         self.failures = 0
+        self.uncounted_thread = ""
 
     def fail(self, *arguments, **options):
         self.failures += 1
         raise OSError(self.code, os.strerror(self.code))
 
     def write(self, *arguments):
-        self.writes_left -= 1
+        if threading.current_thread().name != self.uncounted_thread:
+            self.writes_left -= 1
         if self.writes_left < 0:
             self.fail()
         return system.write_at(*arguments)
@@ -111,8 +114,12 @@ def test_callers_learn_the_reason_and_the_directory_stays_locked(
 
 def test_whichever_write_fails_the_answers_are_true_and_a_watch_has_no_gap(store, disk, failures):
     keys, stored, refused = (b"k%04d" % number for number in itertools.count()), set(), set()
+    disk.uncounted_thread = "storage-background"  # Its spare WAL segment takes many writes.
     with store.watch(prefix="k", timeout=PATIENCE_S) as events, store.view("k") as view:
-        for disk.writes_left in range(7):
+        for attempt in range(70):
+            if attempt >= 7 and len(store.range(prefix="k")) > len(stored):
+                break  # Until then, only writes to the WAL may have failed.
+            disk.writes_left = attempt % 7
             try:
                 while True:
                     store.put(key := next(keys), "1")
