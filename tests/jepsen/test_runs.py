@@ -31,6 +31,7 @@ def memory(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_run_leaves_its_results(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(runner, "WATCH_S", 0.05)
+    monkeypatch.setattr(runner, "CLIENT_GRACE_S", float("inf"))  # or failed swaps add clients
     shown: list[RunProgress] = []
     directory = runs.new_directory(tmp_path, OPTIONS)
     verdict = runs.make(OPTIONS, directory, shown.append)

@@ -34,7 +34,12 @@ CLIENTS = 3
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    """All faults happen immediately, twice; then the run ends."""
+    """All faults happen immediately, twice; then the run ends.
+
+    Failures never replace a client: a compare-and-swap may fail for any length of time, so the
+    number of clients would depend on the machine's speed.
+    """
+    monkeypatch.setattr(runner, "CLIENT_GRACE_S", float("inf"))
     brief = [FaultSet(0.05, NAMES, 0.05)] * 2
     monkeypatch.setattr(runner, "fault_sets", lambda *_: iter(brief))
 
@@ -204,8 +209,7 @@ async def test_last_reads_are_not_waited_for_for_ever(monkeypatch: pytest.Monkey
 
 
 @pytest.mark.usefixtures("lasting")
-async def test_clients_go_on_until_they_have_written(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(runner, "CLIENT_GRACE_S", float("inf"))
+async def test_clients_go_on_until_they_have_written() -> None:
     history = await run(MemorySystem(), time_limit_s=0.05)
     healed = history.index(next(op for op in history if op.value == "done"))
     wrote = {
