@@ -67,6 +67,7 @@ class TerminatedSystem(MemorySystem):
 
 
 Run = Callable[..., Result]
+RECOVERY_S = workers.RECOVERY_S
 
 
 @pytest.fixture
@@ -88,6 +89,12 @@ def run(quorate: Runner, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Run
     return run
 
 
+def wait_for_a_swap(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let clients go on until a compare-and-set has succeeded, which the verdict `valid` needs."""
+    monkeypatch.setattr(workers, "RECOVERY_S", RECOVERY_S)
+    monkeypatch.setattr(workers, "RETRY_S", 0.001)
+
+
 @pytest.mark.parametrize(
     ("system", "code", "said"),
     [
@@ -99,8 +106,10 @@ def run(quorate: Runner, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Run
     ],
 )
 def test_the_exit_code_says_how_it_went(
-    run: Run, system: type[System], code: int, said: str
+    run: Run, system: type[System], code: int, said: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    if code == 0:
+        wait_for_a_swap(monkeypatch)
     result = run(system)
     assert (result.code, said in result.out + result.err) == (code, True)
 
@@ -280,6 +289,7 @@ def test_a_refused_partition_is_only_noted_and_the_report_repeats_the_plan(
         results = json.loads(Path("store/latest/results.json").read_bytes())
         return results | {"verdict": None, "client_nodes": None}
 
+    wait_for_a_swap(monkeypatch)
     monkeypatch.setitem(SYSTEMS, "memory", ForeignNetwork)
     monkeypatch.setattr(runner, "Processes", ForeignNetwork)
     first = plan_of("jepsen", *words.split(), "--system=memory", "--seed=1")
