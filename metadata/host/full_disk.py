@@ -56,11 +56,15 @@ async def wait_for_space(fs: OsFileSystem, lock: DirectoryLock, pause_s: float) 
     earliest = trio.current_time() + pause_s
     while True:
         await trio.sleep(CHECK_S)
-        locked = os.fstat(lock.fileno())
-        if not (fs.exists(LOCK_NAME) and os.path.samestat(locked, os.stat(fs.root / LOCK_NAME))):
+        try:
+            is_same = os.path.samestat(os.fstat(lock.fileno()), os.stat(fs.root / LOCK_NAME))
+            is_due = is_same and trio.current_time() >= earliest
+            if is_due and usable_bytes(fs, "wal") >= FREE_BYTES_MIN:
+                return
+        except (FileNotFoundError, NotADirectoryError):
+            is_same = False
+        if not is_same:
             raise DiskFailed(f"the files in {fs.root} were deleted, moved or replaced")
-        if trio.current_time() >= earliest and usable_bytes(fs, "wal") >= FREE_BYTES_MIN:
-            return
 
 
 async def refuse_clients(address: tuple[str, int], protection: Protection, reason: str) -> None:
