@@ -196,6 +196,13 @@ def test_a_lost_directory(tmp_path: Path) -> None:
         SyncObjException, match="`removeNodeFromCluster` and then `addNodeToCluster`"
     ):
         programs[2].waitReady()
+    # The write may have been committed without the second member, but the removal needs it.
+    members = programs[0]._SyncObj__host.members
+    wait_for(
+        lambda: any(each.reachable for each in members() if each.address == addresses[1]),
+        PATIENCE_S,
+        "the second member",
+    )
     heard = Answers()
     for change in (programs[0].removeNodeFromCluster, programs[0].addNodeToCluster):
         change(addresses[2], heard)
