@@ -611,7 +611,7 @@ class Engine:
             return
         before, self._scheduled = self._scheduled, True
         self.links.durable_round = self.wal.durable_round
-        self.references.synced(self.reactor.now_us(), self._sync.waited_us)
+        self.references.synced(self.reactor.now_us(), self._sync.waited_us, self._recycler.is_busy)
         # Take groups offline first if the sync found their referenced files damaged. Their entries
         # are not durable, so the loop below must not acknowledge them.
         while self.wal.references.damaged:

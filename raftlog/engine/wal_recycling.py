@@ -105,7 +105,9 @@ class WalRecycler:
         self._after_durable = after_durable
         self._checkpoint = checkpoint
         self._turn = node % TURNS
-        self._busy = self._is_stopped = False
+        self.is_busy = False
+        """True during a sweep, and while spare files are prepared."""
+        self._is_stopped = False
         self._is_starting = True
         self._active = -1
         self._rolled_us = self._tending_us = reactor.now_us()
@@ -142,7 +144,7 @@ class WalRecycler:
         """
         sweep = self._sweep
         if sweep is None:
-            waited_us = self._reactor.now_us() - self._tending_us if self._busy else 0
+            waited_us = self._reactor.now_us() - self._tending_us if self.is_busy else 0
             return self._sweep_us + 2 * waited_us
         age_us = self._reactor.now_us() - sweep.began_us
         whole_us = age_us * (sweep.steps + 1) // max(1, sweep.ended)
@@ -157,7 +159,7 @@ class WalRecycler:
     def _work(self, *, allocate: bool = True) -> None:
         """Start or schedule the recycling of the write-ahead log's full segments. If there are
         none, preallocate any missing files for future segments."""
-        if self._busy or self._is_stopped:
+        if self.is_busy or self._is_stopped:
             return
         wal, now_us = self._wal, self._reactor.now_us()
         segments = wal.surplus_parts()
@@ -182,7 +184,7 @@ class WalRecycler:
         return turn_us + (WAIT_US_EACH * logs if logs >= MANY_LOGS else 0)
 
     def _drop_spares(self) -> None:
-        if not self._busy:
+        if not self.is_busy:
             self._spares = 0
             self._work()
 
@@ -194,13 +196,13 @@ class WalRecycler:
         segment.
         """
         job = self._wal.prepare_spare_job(keep=self._spares, allocate=allocate)
-        was_busy, self._busy = self._busy, True
+        was_busy, self.is_busy = self.is_busy, True
         self._tending_us = self._reactor.now_us()
 
         def done(error: BaseException | None) -> None:
             if error is not None:
                 raise error
-            self._busy = was_busy
+            self.is_busy = was_busy
             if not self._is_stopped:
                 then()
 
@@ -214,7 +216,7 @@ class WalRecycler:
         syncing = -(-len(dirty) // checkpoints.LOGS_PER_STEP)
         steps = max(1, syncing, -(-len(held) // GROUPS_PER_STEP))
         sweep = self._sweep = _Sweep(deque(segments), dirty, held, self._reactor.now_us(), steps)
-        self._busy, may_grow = True, self._wal.may_grow()
+        self.is_busy, may_grow = True, self._wal.may_grow()
         self._spares = min(SPARES_MAX, max(len(segments), self._spares - 1)) if may_grow else 0
         for _ in range(min(STEPS_AHEAD, steps)):
             self._step(sweep)
@@ -276,5 +278,5 @@ class WalRecycler:
 
     def _end(self, sweep: _Sweep) -> None:
         self._sweep_us = self._reactor.now_us() - sweep.began_us
-        self._busy, self._sweep = False, None
+        self.is_busy, self._sweep = False, None
         self._work()

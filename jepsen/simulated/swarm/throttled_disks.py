@@ -35,7 +35,7 @@ class ThrottledDisks:
         self._is_paused = False
         for broker in self._cluster.brokers.values():
             del broker.settings["wal.reference.min.bytes"]
-            broker.unchecked_settings["wal.part.bytes"] = 256 * 1024
+            broker.settings["wal.part.bytes"] = str(1024 * 1024)
 
     def run(self, findings: Findings) -> None:
         """Add `lost-write` to the findings if that happens."""

@@ -21,12 +21,12 @@ SETTING = "wal.reference.min.bytes"
 class Load:
     """One broker, with so many batches in flight to each partition."""
 
-    def __init__(self, partitions=6, in_flight=3, setting=None, **limits):
+    def __init__(self, partitions=6, in_flight=3, setting=None, part_mib=16, **limits):
         cluster = self.cluster = SimCluster(1, 1, settings={SETTING: setting}, whole_trace=False)
         broker = self.broker = cluster.brokers[1]
         if setting is None:
             del broker.settings[SETTING]
-        broker.settings["wal.part.bytes"] = str(16 << 20)
+        broker.settings["wal.part.bytes"] = str(part_mib << 20)
         cluster.start()
         cluster.run(cluster.client().create_topic("t", partitions, 1))
         cluster.reactor.run_until(cluster.reactor.now_us() + US)
@@ -80,10 +80,41 @@ def test_a_disk_without_spare_iops_returns_to_its_former_rate():
     rates = []
     for setting in None, "131072":
         load = Load(in_flight=2, setting=setting, syncs_per_s=10)
-        load.run(7)
+        load.run(14)  # until after the second trial
         assert bool(load.broker.broker.engine.wal.references.written_bytes) == (setting is None)
         rates.append(load.run(8)[0])
     assert rates[0] == pytest.approx(rates[1], rel=0.03)
+
+
+def test_a_disk_that_only_recycling_saturates_gets_no_trial():
+    load = Load(48, in_flight=1, part_mib=4, syncs_per_s=150)
+    load.run(4)
+    assert not load.broker.broker.engine.wal.references.written_bytes
+
+
+def files_in_turn(*intervals):
+    """Return `files` after each interval of a saturated disk: (seconds, MB/s, is it recycling)."""
+    limit, total, found = ThroughputLimit(), DiskSample(0, 0, 0, 0, 0), []
+    for seconds, rate, is_recycling in intervals:
+        for _ in range(round(10 * seconds)):
+            if limit.is_due(total.time_us, is_recycling):
+                limit.add(total, is_recycling)
+            step = US // 10, 1, US // 10, rate * MB // 10, rate * MB // 10
+            total = DiskSample(*map(sum, zip(total, step, strict=True)))
+        found.append(limit.files)
+    return found
+
+
+def test_the_baseline_joins_the_times_between_recyclings():
+    cycles = [(0.5, 10, False), (0.5, 2, True)] * 4
+    assert files_in_turn(*cycles, (0.1, 10, False))[-2:] == [0, 4]
+    # With the recyclings, the baseline would be 6 MB/s, and 7 would be a gain.
+    assert files_in_turn(*cycles, (9, 7, False))[-1] == 0
+
+
+def test_a_trial_that_lowers_the_rate_gets_no_further_files():
+    found = files_in_turn((2.1, 10, False), *[(1, 7, False)] * 8)
+    assert (max(found), found[-1]) == (4, 0)
 
 
 def phases(copying, referring, seconds, noise=0.0, idle_s=0):
@@ -94,7 +125,7 @@ def phases(copying, referring, seconds, noise=0.0, idle_s=0):
     """
     limit, total, states, random = ThroughputLimit(), DiskSample(0, 0, 0, 0, 0), [], Random(1)
     for second in range(seconds):
-        limit.add(total)
+        limit.add(total, False)
         states.append(bool(limit.files))
         rate, syncs, busy = referring if limit.files else copying
         if second % 40 >= 40 - idle_s:
@@ -119,21 +150,27 @@ def test_references_that_pay_pause_only_to_renew_the_baseline(busy):
     assert phases((10, 50, 0.9), (15, 100, busy), 1204, noise=0.25) == [2, 600, 2, 600]
 
 
+def test_references_stay_while_other_replicas_hold_the_rate_down():
+    assert phases((10, 50, 0.9), (10, 100, 0.4), 600) == [2, 598]
+
+
 def test_failed_trials_are_short_and_ever_rarer():
-    assert phases((15, 90, 0.9), (3, 12, 1), 1507) == [2, 1, 60, 1, 240, 1, 600, 1, 600, 1]
+    found = phases((15, 90, 0.9), (3, 12, 1), 1634)
+    assert found[::2] == [2, 5, 20, 80, 320, 600, 600]
+    assert found[1::2] == [1] * 7
 
 
-@pytest.mark.parametrize("referring", [(10, 50, 1), (8, 50, 1), (8, 50, 0.5)])
-def test_references_without_a_gain_are_given_up(referring):
+@pytest.mark.parametrize("referring", [(10, 6, 1), (8, 50, 1), (8, 50, 0.5)])
+def test_references_that_lower_the_rate_or_delay_syncs_are_given_up(referring):
     found = phases((10, 50, 0.9), referring, 1000)
-    assert found[2:7:2] == [60, 240, 600]
+    assert found[2:7:2] == [5, 20, 80]
     assert max(found[1::2]) <= 21
 
 
 @pytest.mark.parametrize(
     ("referring", "idle_s", "starts"),
-    [((15, 100, 1), 2, 1), ((15, 100, 1), 20, 10), ((3, 12, 1), 20, 3)],
+    [((15, 100, 1), 2, 1), ((15, 100, 1), 20, 10), ((3, 12, 1), 20, 4)],
     ids=["short pauses", "long pauses", "no spare IOPS"],
 )
-def test_a_load_that_comes_and_goes_switches_at_most_once_per_burst(referring, idle_s, starts):
+def test_a_load_that_comes_and_goes_causes_few_switches(referring, idle_s, starts):
     assert len(phases((10, 50, 0.9), referring, 400, idle_s=idle_s)[1::2]) == starts
