@@ -228,13 +228,16 @@ def upgrade(
             text = f"{group_id} cannot become a consumer group: its assignor {generation.protocol} "
             text += "sends members data of its own. Change to a standard assignor first"
             raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, text)
+        # After refused writes, a static member may have another id in memory than in the record.
+        chosen = ((generation.protocol or "", each.subscription),)
+        supported = protocols.get(each.member_id, chosen)
         subscription = Subscription(
             instance_id=each.group_instance_id,
             client_id=each.client_id,
             client_host=each.client_host,
             topics=tuple(sorted(set(topic_names))),
             rebalance_timeout_ms=each.rebalance_timeout_ms,
-            classic=ClassicProtocols(each.session_timeout_ms, protocols[each.member_id]),
+            classic=ClassicProtocols(each.session_timeout_ms, supported),
         )
         members[each.member_id] = (subscription, assigned)
     return ConsumerGroup.upgraded(group_id, settings, generation.generation, members, now_us)

@@ -193,6 +193,14 @@ def test_an_upgrade_keeps_all_assignors_of_a_member() -> None:
     assert group.classic("other", protocol="sticky").error is ErrorCode.NONE
 
 
+def test_a_member_that_only_the_record_names_is_upgraded_with_the_chosen_assignor() -> None:
+    group, generation = Mixed(), generation_with("range", b"")
+    group.group = classic_members.upgrade("g", SETTINGS, generation, {}, group.topics, 0)
+    assert [name for name, _ in group.group.members["old"].subscription.classic.protocols] == [
+        "range"
+    ]
+
+
 def test_no_further_classic_member_joins_if_migration_is_disabled() -> None:
     group = Mixed()
     group.join("static", instance_id="i")
