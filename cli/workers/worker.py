@@ -13,7 +13,7 @@ from metadata.settings.addresses import Endpoint, parse_address
 from metadata.settings.loading import BrokerSettings
 from metadata.settings.workers import worker_settings
 from partitions.server.host.machine_limits import memory_limit
-from partitions.storage.compaction.memory import BUFFER_SETTING, key_map_bytes_max
+from partitions.storage.compaction.memory import BUFFER_SETTING, key_map_bytes_max, processes_max
 from partitions.tools.errors import PreconditionFailed
 from raftlog.disk.properties import FILE_NAME, DirectoryLock
 from raftlog.errors import Misconfigured
@@ -54,7 +54,7 @@ def make_workers(settings: BrokerSettings, options: Sequence[str]) -> tuple[Brok
 
     Raises Failed if a broker's data directory is unformatted or in use.
     """
-    shared = _compaction_share(settings) | _flags(settings)
+    shared = _flags(settings) | _compaction_share(settings)
     workers = tuple(
         [
             BrokerWorker(shared | worker_settings(settings.values, number), options)
@@ -78,11 +78,12 @@ def make_workers(settings: BrokerSettings, options: Sequence[str]) -> tuple[Brok
 
 
 def _compaction_share(settings: BrokerSettings) -> dict[str, str]:
-    """Return each worker's buffer for compaction, if their common memory limit lowers it."""
-    share = key_map_bytes_max(memory_limit().size // settings.integer("broker.workers"))
-    if BUFFER_SETTING in settings.static or share >= settings.integer(BUFFER_SETTING):
+    """Return the settings of compaction that the workers' common memory limit lowers."""
+    if BUFFER_SETTING in settings.static:
         return {}
-    return {BUFFER_SETTING: str(share)}
+    share = memory_limit().size // settings.integer("broker.workers")
+    limits = {BUFFER_SETTING: key_map_bytes_max(share), "log.cleaner.threads": processes_max(share)}
+    return {name: str(limit) for name, limit in limits.items() if limit < settings.integer(name)}
 
 
 def _flags(settings: BrokerSettings) -> dict[str, str]:

@@ -35,9 +35,14 @@ def test_the_limit_lowers_the_buffer_and_the_processes(limit, given, jobs, buffe
 
 
 @pytest.mark.parametrize(
-    ("given", "share"), [({}, {BUFFER_SETTING: str(64 * MIB)}), (SET_TO_DEFAULT, {})]
+    ("given", "threads", "share"),
+    [
+        ({}, 1, {BUFFER_SETTING: str(64 * MIB)}),
+        ({}, 8, {BUFFER_SETTING: str(64 * MIB), "log.cleaner.threads": "1"}),
+        (SET_TO_DEFAULT, 8, {}),
+    ],
 )
-def test_workers_share_the_limit(given, share, monkeypatch):
+def test_workers_share_the_limit(given, threads, share, monkeypatch):
     monkeypatch.setattr(worker, "memory_limit", lambda: MemoryLimit(1024 * MIB))
-    values = {"broker.workers": 4, BUFFER_SETTING: 128 * MIB}
+    values = {"broker.workers": 4, BUFFER_SETTING: 128 * MIB, "log.cleaner.threads": threads}
     assert worker._compaction_share(SimpleNamespace(static=given, integer=values.get)) == share
