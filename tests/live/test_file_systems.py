@@ -8,7 +8,7 @@ import shutil
 import struct
 import subprocess
 import time
-from contextlib import closing
+from contextlib import closing, suppress
 
 import pytest
 from confluent_kafka import Producer
@@ -48,8 +48,11 @@ class LoopVolume:
         os.close(descriptor)
 
     def unused_bytes(self):
-        files = [path for path in self.path.rglob("*") if path.is_file()]
-        return self.capacity - sum(path.stat().st_size for path in files)
+        unused = self.capacity
+        for path in self.path.rglob("*"):
+            with suppress(FileNotFoundError):  # The broker deletes files meanwhile.
+                unused -= path.stat().st_size if path.is_file() else 0
+        return unused
 
 
 @pytest.fixture
