@@ -79,8 +79,8 @@ def test_references_stop_when_the_disk_is_no_longer_the_limit(pause_us):
 def test_a_disk_without_spare_iops_returns_to_its_former_rate():
     rates = []
     for setting in None, "131072":
-        load = Load(in_flight=2, setting=setting, syncs_per_s=10)
-        load.run(14)  # until after the second trial
+        load = Load(in_flight=2, setting=setting, part_mib=32, syncs_per_s=10)
+        load.run(14)  # Until after the second trial. The WAL is not recycled in this test.
         assert bool(load.broker.broker.engine.wal.references.written_bytes) == (setting is None)
         rates.append(load.run(8)[0])
     assert rates[0] == pytest.approx(rates[1], rel=0.03)
