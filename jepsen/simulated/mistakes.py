@@ -230,6 +230,8 @@ class StaleDirectory(Mistake):
 
     async def run(self) -> None:
         cluster, broker = self._cluster, self._broker
+        if not await until(cluster, lambda: broker.is_mounted, CHANCE_US):
+            return
         copy = broker.disk.copy(self.random)
         await cluster.sleep(self._lasts_us)
         async with kept_down(cluster, broker):
@@ -281,18 +283,13 @@ class Clone(Mistake):
         clone = broker.clone(cluster.new_address())
         if self.variant == "twin":
             self._format(clone)
-        elif await until(cluster, self._votes_nowhere, CHANCE_US):
+        elif await until(cluster, lambda: broker.is_mounted and self._votes_nowhere(), CHANCE_US):
             clone.find_disk(broker.disk.copy(self.random), is_copy=True)
             # A peer that restarts may meet the clone first, and then the original is the one to go.
             broker.is_copy = True
         else:
             return
-        try:
-            clone.start()
-        except Exception as error:
-            if self.variant == "twin" or type(error) is not broker.mount_error:
-                raise
-            clone.kill()  # it was copied while a volume was not mounted
+        clone.start()
         mesh = clone.mesh
         met = await until(cluster, lambda: mesh.refused or mesh.connected(), self._lasts_us)
         self._evidence = Evidence(met, f"the clone has {'' if met else 'not '}reached a broker")

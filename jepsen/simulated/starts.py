@@ -13,7 +13,7 @@ from jepsen.faults.evidence import Evidence
 from jepsen.faults.schedule import Fault
 from jepsen.simulated.mistakes import Mistake, kept_down
 from jepsen.simulated.system import stop_or_kill
-from raftlog.errors import CorruptLog, DiskFailed, Inaccessible
+from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.testing.disk import PowerCut
 from raftlog.testing.disk_nodes import Inode, SimDirectory
 
@@ -21,8 +21,6 @@ CALLS_MAX: Final = 300
 """A fault that interrupts a broker's startup does so within this many writes, syncs or other calls
 that change the disk, because a startup seldom makes more."""
 STARTS_MAX: Final = 5
-BROKEN_LINK_ERRORS: Final = {"partitions": NotADirectoryError, "wal": DiskFailed}
-EMPTY_MOUNT_ERRORS: Final = {"partitions": Inaccessible, "wal": CorruptLog}
 NEW_ADDRESS: Final = "new-address"
 STALE_US_MAX: Final = 4_000_000
 LOOK_US: Final = 300
@@ -79,7 +77,7 @@ class LateMount(StartCrash):
             is_link = self.random.random() < 0.5  # A link to a missing disk fails like a file.
             stand_in = Inode(broker.disk.page_bytes) if is_link else SimDirectory()
             root.entries[name] = root.durable[name] = stand_in
-            broker.mount_error = (BROKEN_LINK_ERRORS if is_link else EMPTY_MOUNT_ERRORS)[name]
+            broker.is_mounted = False
             try:
                 broker.start()
             except (CorruptLog, DiskFailed, OSError) as error:
@@ -90,7 +88,7 @@ class LateMount(StartCrash):
             await cluster.sleep(self._lasts_us)
             self._end()
             root.entries[name] = root.durable[name] = mounted
-            broker.mount_error = None
+            broker.is_mounted = True
 
 
 class FolderModes(StartCrash):

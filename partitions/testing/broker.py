@@ -121,8 +121,8 @@ class SimBroker:
         self.address = node
         """On the virtual network: the node id, except for a duplicate that `clone` has made."""
         self.clones: list[SimBroker] = []
-        self.mount_error: type[Exception] | None = None
-        """While a fault hides a volume: the error with which a start on this disk may refuse."""
+        self.is_mounted = True
+        """False while a fault hides a volume. No broker could start on a copy of the disk then."""
         self._unclosed: VirtualDisk | None = None
         """The disk of a failed process, until its files are closed: at the latest by a restart."""
         self.kept_down = False

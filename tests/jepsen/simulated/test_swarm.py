@@ -35,7 +35,6 @@ from metadata.settings.effective import TopicConfig
 from metadata.settings.topics import IMPORT_SOURCE
 from partitions.records import Record, build_batch
 from partitions.testing import SimCluster, Violation
-from partitions.testing.broker import SimBroker
 
 NOT_DRAWN = {
     "brokers set it": "compaction.requested.ms delay.target.id errors.deadletterqueue.group.enable",
@@ -193,31 +192,14 @@ def test_recoveries_salvage_and_follow_and_indexes_are_repaired():
 
 @pytest.mark.sim
 @pytest.mark.guard
-def test_a_clone_of_a_broker_without_its_mount_may_refuse_to_start():
-    steps = ScheduledFault(2, "late-mount 4", 2), ScheduledFault(2.5, "clone:copy 4", 1)
+@pytest.mark.parametrize("copying", ["clone:copy 4", "old-copy 4"])
+def test_a_fault_copies_no_data_directory_that_lacks_a_volume(copying):
+    """A broker would rightly refuse to start on such a copy."""
+    steps = ScheduledFault(2, "late-mount 4", 2), ScheduledFault(2.5, copying, 1)
     given = Draw(activities=("operators",), brokers=4, steps=steps)
     for seed in range(3):
         verdict = simulate(plan_of(seed, given)).verdict
         assert verdict.valid, verdict.anomalies
-
-
-@pytest.mark.sim
-@pytest.mark.guard
-@pytest.mark.parametrize(
-    ("other", "error"), [("pause 3", NotADirectoryError), ("late-mount 4", PermissionError)]
-)
-def test_a_clone_may_not_fail_with_an_error_that_was_not_injected(other, error, monkeypatch):
-    start = SimBroker.start
-
-    def fail_in_clones(broker):
-        if broker.address != broker.node:
-            raise error
-        start(broker)
-
-    monkeypatch.setattr(SimBroker, "start", fail_in_clones)
-    steps = ScheduledFault(2, other, 2), ScheduledFault(2.5, "clone:copy 4", 1)
-    given = Draw(activities=("operators",), brokers=4, steps=steps)
-    assert error.__name__ in simulate(plan_of(0, given)).verdict.anomalies
 
 
 @pytest.mark.sim
