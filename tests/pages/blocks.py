@@ -1,7 +1,8 @@
 """The code blocks of a page.
 
-A block is a file if the line that introduces it names one and ends with a colon. Otherwise it has
-commands: either each after `$ ` and followed by lines that it prints, or a script without output.
+A block is a file if the line that introduces it names one and ends with a colon; of several names,
+the last counts. Otherwise it has commands: either each after `$ ` and followed by lines that it
+prints, or a script without output.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from typing import NamedTuple
 from markdown_it import MarkdownIt
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
-FILE_NAME = re.compile(r"`([\w/.]+\.(?:py|toml|properties|avsc|proto|sh))`.*:$")
+FILE_NAME = re.compile(r".*`([\w/.]+\.(?:py|toml|properties|avsc|proto|sh))`.*:$")
 LEFT_OUT = "[...]"
 
 

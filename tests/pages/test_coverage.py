@@ -22,7 +22,8 @@ def test_a_test_reads_the_page(page):
 def test_blocks_are_files_commands_or_scripts(tmp_path):
     page = tmp_path / "page.md"
     page.write_text(
-        "Save `a.py`:\n\n    pass\n\nRun `a.py`:\n\n    $ one \\\n      two\n    1\n    $ three\n\n"
+        "Next to `b.py`, save `a.py`:\n\n    pass\n\n"
+        "Run `a.py`:\n\n    $ one \\\n      two\n    1\n    $ three\n\n"
         "- In a list:\n\n  ```\n  four\n  five\n  ```\n"
     )
     file, commands, script = blocks(page)
