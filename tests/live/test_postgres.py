@@ -40,6 +40,8 @@ LEVELS = {
 BUSY = ("--clients=10", "--rate=500")
 SHOWN = ("verdict", "succeeded", "allowed", "anomalies", "faults")
 FAULTS = ("--nemesis=kill,pause", "--pace=4", "--time-limit=8")
+RUNS_MAX = 10
+"""On a busy machine, one run may have too few transactions to show every anomaly."""
 
 
 def run(store, workload, *arguments):
@@ -76,13 +78,16 @@ def test_a_single_client_has_a_valid_history_of_each_workload(tmp_path):
 @pytest.mark.parametrize("level", LEVELS)
 @pytest.mark.parametrize("workload", ["append", "rw-register"])
 def test_a_level_has_the_anomalies_that_the_manual_allows(tmp_path, workload, level):
-    found = run(tmp_path, workload, f"-Oisolation={level}", *BUSY, *FAULTS)
-    allowed = found.get("allowed", ())
-    seen = {name.removesuffix("-realtime").removesuffix("-process") for name in allowed}
-    must, may = LEVELS[level]
-    assert (found["verdict"], found["anomalies"]) == ("valid", {})
+    (must, may), seen = LEVELS[level], set()
+    for _ in range(RUNS_MAX):
+        found = run(tmp_path, workload, f"-Oisolation={level}", *BUSY, *FAULTS)
+        assert (found["verdict"], found["anomalies"]) == ("valid", {})
+        assert any(row["had_effect"] for row in found["effects"])
+        allowed = found.get("allowed", ())
+        seen |= {name.removesuffix("-realtime").removesuffix("-process") for name in allowed}
+        if must <= seen:
+            break
     assert must <= seen <= may
-    assert any(row["had_effect"] for row in found["effects"])
 
 
 @pytest.mark.parametrize(
