@@ -5,16 +5,18 @@ Usage: quick.py [COMMIT]; a file is changed if it differs from where the branch 
 
 from __future__ import annotations
 
+import math
 import os
 import subprocess
 import sys
+from contextlib import suppress
 from pathlib import Path
 
 import checks
 import grimp
 from ranking import Ranking, fused
 
-SECONDS = float(os.environ.get("LIMIT_S") or 45)
+SECONDS = 45
 """For running tests. Choosing and importing them takes the rest of the minute."""
 CANDIDATES = 40
 """The test modules that one process imports."""
@@ -22,12 +24,20 @@ PACKAGES = ("raftlog", "metadata", "partitions", "cli", "jepsen", "bench", "test
 STATIC = ("format", "lint", "types")
 
 
+def limit_s() -> float:
+    text = os.environ.get("LIMIT_S") or SECONDS
+    with suppress(ValueError):
+        if 0 < float(text) < math.inf:
+            return float(text)
+    sys.exit(f"LIMIT_S must be a positive number of seconds, not {text!r}")
+
+
 def git(*arguments: str) -> str:
     done = subprocess.run(
         ["git", *arguments], cwd=checks.ROOT, stdout=subprocess.PIPE, errors="replace", check=False
     )
     if done.returncode:
-        sys.exit("git cannot tell which files have changed; `make test` does not need it")
+        sys.exit("git cannot tell what has changed: is this a checkout, and is SINCE a commit?")
     return done.stdout
 
 
@@ -59,13 +69,13 @@ def ranked_tests(changed: list[Path], since: str) -> tuple[list[Path], list[Path
 def main(since: str = "HEAD") -> int:
     """Run the checks, and say what they have left out."""
     os.chdir(checks.ROOT)
-    changed = changed_files(since)
+    seconds, changed = limit_s(), changed_files(since)
     whole, ranked = ranked_tests(changed, since)
     chosen = [str(path) for path in whole + ranked[: CANDIDATES * checks.CORES]]
     processes = min(len(chosen), checks.CORES)
     steps = {}
     for number in range(processes):
-        limits = [f"--seconds={SECONDS}", f"--whole={len(whole[number::processes])}"]
+        limits = [f"--seconds={seconds}", f"--whole={len(whole[number::processes])}"]
         command = [*checks.FIXED, "-p", "tests.time_budget", *limits, *chosen[number::processes]]
         steps[f"unit{number + 1}"] = [*command, "-m", checks.UNIT]
     if chosen:
@@ -75,8 +85,8 @@ def main(since: str = "HEAD") -> int:
     if not changed:
         print(f"no file has changed since {since}: name an earlier commit with SINCE=")
     print(
-        f"left to `make test`: all but {len(chosen)} test modules, their deselected tests (`sim`, "
-        "`live`, or out of time), and the checks of mypyc and of imports"
+        "only the unit tests counted above as passed or failed have run; `make test` runs the "
+        "others, simulations, live tests, and the checks of mypyc and of imports"
     )
     return code
 

@@ -206,6 +206,24 @@ def test_a_slow_module_gets_only_the_time_that_others_leave() -> None:
     assert seconds == [*[2] * 7, *[1] * 4, 2]
 
 
+@pytest.mark.parametrize("whole", [0, 1])
+def test_the_first_failure_ends_quick(whole, tmp_path) -> None:
+    option = SimpleNamespace(whole=whole, seconds=600)
+    hook = SimpleNamespace(pytest_deselected=lambda items: None)
+    config = SimpleNamespace(rootpath=tmp_path, args=["a.py"], option=option, hook=hook)
+    items = [SimpleNamespace(path=tmp_path / "a.py")] * 3
+    session = SimpleNamespace(config=config, items=items, testsfailed=1)
+    assert len(list(time_budget.select(session, tmp_path / "failed"))) == 1
+
+
+@pytest.mark.parametrize("limit", ["abc", "0", "-1", "nan", "inf"])
+def test_quick_refuses_a_limit_that_would_run_no_test_or_never_end(limit) -> None:
+    command, environment = [sys.executable, SCRIPTS / "quick.py"], os.environ | {"LIMIT_S": limit}
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout) == (1, "")
+    assert done.stderr == f"LIMIT_S must be a positive number of seconds, not {limit!r}\n"
+
+
 def test_constraints_pin_every_dependency_within_its_range() -> None:
     project = tomllib.loads((SCRIPTS.parent / "pyproject.toml").read_text())["project"]
     lines = (SCRIPTS.parent / "constraints.txt").read_text().splitlines()[1:]

@@ -11,13 +11,16 @@ def pytest_addoption(parser):
     parser.addoption("--whole", type=int, default=0, help="leading modules that have no limit")
 
 
-def scheduled(modules, seconds, now=time.monotonic):
+def scheduled(modules, seconds, now=time.monotonic, whole=0):
     """Take tests from the queues in `modules` until the time is up.
 
-    An earlier module gets a larger share, but a slow one cannot use up the time of the others.
-    What fast modules leave over is shared again.
+    The first `whole` modules have no limit. Of the rest, an earlier one gets a larger share, but a
+    slow one cannot use up the time of the others. What fast modules leave over is shared again.
     """
     end = now() + seconds
+    for tests in modules[:whole]:
+        while tests:
+            yield tests.popleft()
     while now() < end and (modules := [tests for tests in modules if tests]):
         weights = [(rank + 3) ** -1.5 for rank in range(len(modules))]
         for rank, tests in enumerate(modules):
@@ -32,11 +35,8 @@ def select(session, failed):
     by_path = {config.rootpath / name: deque() for name in config.args}
     for item in session.items:
         by_path[item.path].append(item)
-    modules, started = list(by_path.values()), time.monotonic()
-    for tests in modules[: config.option.whole]:
-        while tests:
-            yield tests.popleft()
-    for item in scheduled(modules, config.option.seconds - (time.monotonic() - started)):
+    modules = list(by_path.values())
+    for item in scheduled(modules, config.option.seconds, whole=config.option.whole):
         yield item
         if session.testsfailed:
             failed.touch()
