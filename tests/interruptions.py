@@ -6,7 +6,6 @@ import os
 import zlib
 from collections import deque
 from collections.abc import Callable
-from copy import deepcopy
 from random import Random
 from typing import NamedTuple
 
@@ -30,7 +29,33 @@ class Recovery(NamedTuple):
 def cloned(disk, seed=0):
     """Unlike in `VirtualDisk.copy`, what was not synced stays at risk."""
     other = VirtualDisk(Random(str(seed)), disk.page_bytes)
-    other.root = deepcopy(disk.root)
+    other.root = files_of(disk)
+    return other
+
+
+def files_of(disk):
+    """Return what `deepcopy(disk.root)` would, in a fifth of the time."""
+    return _deep_copy(disk.root, {None: None})
+
+
+def _deep_copy(node, copies):
+    """Several names and changes may lead to one node, so `copies` has those that are made."""
+    if node in copies:
+        return copies[node]
+    other = copies[node] = object.__new__(type(node))
+    for field in node.__slots__:
+        value = getattr(node, field)
+        if value is None or isinstance(value, int):
+            copied = value
+        elif isinstance(node, Inode):
+            copied = value.copy()
+        elif isinstance(value, dict):
+            copied = {name: _deep_copy(each, copies) for name, each in value.items()}
+        elif isinstance(value, list):
+            copied = [_deep_copy(each, copies) for each in value]
+        else:
+            copied = _deep_copy(value, copies)
+        setattr(other, field, copied)
     return other
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from copy import deepcopy
 from functools import cache
 from random import Random
 
@@ -15,6 +14,7 @@ from partitions.testing import SimCluster
 from partitions.testing.logs import quiet_logs
 from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.properties import read_properties
+from tests.interruptions import files_of
 from tests.partitions.kit import batch_of
 from tests.partitions.recover.kit import DIGITS, WAL_SEGMENT_BYTES, content, named
 
@@ -99,7 +99,7 @@ class Damaged:
     def __init__(self, topic):
         disk, objects = _stopped()
         self.topic, self.disk, self.objects = topic, type(disk)(Random(1)), dict(objects)
-        self.disk.root = deepcopy(disk.root)
+        self.disk.root = files_of(disk)
         (name,) = [x for x in self.disk.listdir("partitions") if x.endswith(f"-{topic}-0")]
         self.path, self.group = f"partitions/{name}", int(name.partition("-")[0])
         self.bucket = recover.Bucket(self._get) if topic == "tiered" else NO_BUCKET

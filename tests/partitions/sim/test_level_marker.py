@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from copy import deepcopy
 from random import Random
 
 import pytest
@@ -22,6 +21,7 @@ from raftlog.engine import Engine
 from raftlog.engine.network import frames
 from raftlog.testing.disk import VirtualDisk, VirtualFile
 from raftlog.types import METADATA_GROUP
+from tests.interruptions import files_of
 from tests.partitions.kit import batch_of
 
 BETWEEN_SNAPSHOTS = "metadata.log.max.record.bytes.between.snapshots"
@@ -60,7 +60,7 @@ def durable_versions_at(patch, content):
 
 def version_after_a_crash(disk, seed):
     crashed = VirtualDisk(Random(seed))
-    crashed.root = deepcopy(disk.root)
+    crashed.root = files_of(disk)
     crashed.crash()
     return read_properties(crashed).format_version
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from copy import copy, deepcopy
+from copy import copy
 from random import Random
 
 from partitions.replicas.creation import Creation
@@ -25,6 +25,7 @@ from raftlog.types import (
     SnapshotMeta,
 )
 from raftlog.wal import Wal
+from tests.interruptions import files_of
 from tests.partitions.storage.kit import CONFIGURATION, batch
 
 ME, LEADER = CONFIGURATION.voters
@@ -132,7 +133,7 @@ class Follower:
         """Its disk and the leader's knowledge as they are now."""
         other = copy(self)
         other.disk = VirtualDisk(self.disk.random, self.disk.page_bytes)
-        other.disk.root = deepcopy(self.disk.root)
+        other.disk.root = files_of(self.disk)
         other.partitions = {number: copy(each) for number, each in self.partitions.items()}
         for partition in other.partitions.values():
             partition.follower, partition.positions = other, dict(partition.positions)
