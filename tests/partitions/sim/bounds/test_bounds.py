@@ -67,6 +67,12 @@ RULED_OUT = {
     "message.timestamp.before.max.ms=0": WRITES,
 }
 """The steps of the workload that a value may keep from succeeding."""
+LOGGED = {
+    "broker:message.max.bytes=0": [
+        "the subscriptions and assignments of a group are too large to store"
+    ],
+}
+"""The errors by which brokers must tell the operator what a value rules out."""
 
 
 def is_long(case: Case) -> bool:
@@ -83,7 +89,9 @@ def check(case: Case) -> None:
     ruled_out = RULED_OUT.get(f"{case.definition.name}={case.value}", "").split()
     assert {step: why for step, why in workload.failed.items() if step not in ruled_out} == {}
     errors = [line["event"] for line in lines if line["log_level"] in ("error", "critical")]
-    assert [each for each in errors if "disk" not in each or "move" not in ruled_out] == []
+    if "move" in ruled_out:
+        errors = [each for each in errors if "disk" not in each]
+    assert errors == LOGGED.get(str(case), [])
 
 
 @pytest.mark.parametrize("name", first(2, ["broker:offsets.topic.segment.bytes=1", *SAMPLE]))
