@@ -9,7 +9,11 @@ COMPILE = $(BIN)/python packaging/compiler/build.py --install-mypy
 CONSTRAINTS ?= constraints.txt
 # An editable installation compiles nothing. Without the variable, pip would fetch the compiler for it.
 INSTALL = QUORATE_COMPILED=0 PIP_CONSTRAINT=$(CONSTRAINTS) PIP_BUILD_CONSTRAINT=$(CONSTRAINTS) $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable
-CHECKS  = $(BIN)/python .ci/checks.py $(if $(filter-out 0,$(KEEP_GOING)),--keep-going) $(if $(filter-out 0,$(RESUME)),--resume)
+GO_ON  := $(if $(filter-out 0,$(KEEP_GOING)),--keep-going)
+MAKEFLAGS += $(GO_ON)
+CHECKS  = $(BIN)/python .ci/checks.py $(GO_ON) $(if $(filter-out 0,$(RESUME)),--resume)
+# A step of `make test`, then one of `make guards`.
+BOTH    = $(CHECKS) $(1) $(if $(GO_ON),;,&&) code=$$? && $(CHECKS) --level guards $(2) && exit $$code
 SWARM   = -m cli.main jepsen simulate --scenario swarm --time-limit $(or $(MINUTES),10)m $(if $(SEED),--seed $(SEED))
 
 .PHONY: quorum help compiled compiled-test quick test guards verify fix generate docs constraints unit sim mutants brokers-sim swarm live soak fuzz rolling matrix groups-soak interop jepsen bench endurance clean
@@ -66,8 +70,7 @@ constraints:                        ## renew constraints.txt with the newest ver
 	rm -rf build/newest
 
 unit: $(VENV)/.installed-dev        ## the fast and the slow tests, without live ones and guards
-	@$(CHECKS) unit
-	@$(CHECKS) --level guards slow
+	@$(call BOTH,unit,slow)
 
 sim: $(VENV)/.installed-dev         ## SEEDS=how many, SECONDS=simulated length, SEED=one, TRACE=1 every event of it, SAVE=file for what a failure shrinks to, REPLAY=such a file, STATE=file of a long run
 	@$(BIN)/python -m raftlog.testing \
@@ -91,8 +94,7 @@ else
 endif
 
 live: $(VENV)/.installed-dev        ## real processes, real clients
-	@$(CHECKS) live
-	@$(CHECKS) --level guards slow-live
+	@$(call BOTH,live,slow-live)
 
 soak: $(VENV)/.installed-dev        ## the tests that CI has no time for: all of the manual's commands, live clusters under load and faults, more seeds; RESUME=1 runs only what has not passed
 	@$(CHECKS) --level soak

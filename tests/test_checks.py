@@ -167,6 +167,18 @@ def test_help_lists_every_target() -> None:
     assert [line.split()[0] for line in shown.splitlines()] == targets
 
 
+@pytest.mark.parametrize("targets", ["unit", "live", "test guards"])
+@pytest.mark.parametrize("keep_going", [0, 1])
+def test_make_goes_on_to_the_guards_only_if_asked(targets, keep_going, monkeypatch) -> None:
+    monkeypatch.delenv("MAKEFLAGS", raising=False)
+    passes_only_guards = "CHECKS=sh -c 'echo $$* | grep level.guards' sh"
+    command = ["make", "VENV=none", "--old-file=none/.installed-dev", passes_only_guards]
+    command += [*targets.split(), f"KEEP_GOING={keep_going}"]
+    done = subprocess.run(command, cwd=SCRIPTS.parent, capture_output=True, text=True, check=False)
+    assert done.returncode == 2
+    assert done.stdout.count("--level guards") == keep_going
+
+
 def test_an_assertion_of_a_shared_module_shows_its_values() -> None:
     with pytest.raises(AssertionError, match="assert 'up 1' == ''"):
         strict.parse("up 1")
