@@ -7,13 +7,14 @@ is a method gets a stub with only the fields that it reads.
 from __future__ import annotations
 
 from types import SimpleNamespace as Stub
-from unittest.mock import patch
+from unittest.mock import MagicMock, patch
 
 import pytest
 
 from cli.dev.plan import DevPlan
 from cli.offline import recovery_text
 from cli.servers.console.health import Health
+from jepsen.faults.targets import GROUPS
 from metadata.cluster import racks, records
 from metadata.cluster.decisions import balance, topics, voters
 from metadata.cluster.errors import MetadataError
@@ -35,6 +36,8 @@ from partitions.tools.admin import health, store
 from raftlog.core import quorum
 from raftlog.engine.reachability import PeerReachability
 from raftlog.engine.reconfiguration import next_step
+from raftlog.testing.invariants.checker import InvariantChecker
+from raftlog.testing.invariants.history import Violation
 from raftlog.types import Configuration
 from tests.metadata.cluster.samples import registered, replica
 
@@ -75,7 +78,7 @@ def image_with(up, nodes=NODES):
 def accepts(function, *arguments):
     try:
         function(*arguments)
-    except (MetadataError, membership.Unavailable):
+    except (MetadataError, membership.Unavailable, Violation):
         return False
     return True
 
@@ -286,6 +289,35 @@ def a_group_needs_no_forced_recovery(up):
 @rule
 def a_development_cluster_goes_on(up):
     return len(up) >= DevPlan.majority.fget(Stub(voters=NODES))
+
+
+# --- the simulation and the suite
+
+
+@rule
+def the_invariants_accept_a_leader(up):
+    checker = Stub(promises=Stub(has_vote=lambda me, voter, term: voter.node in up))
+    directory = Stub(durable=Stub(hard_state=(1, VOTERS[0])))
+    leader = Stub(id=VOTERS[0], seen=GROUP.node, directory=directory)
+    return accepts(InvariantChecker._chosen, checker, leader, 1)
+
+
+@rule
+def the_invariants_accept_a_commit(up):
+    checker = Stub(_holds=among(up), history=MagicMock())
+    directory = Stub(visible=Stub(term_at=lambda index: 1, read=lambda start, end: []))
+    leader = Stub(id=VOTERS[0], node=Stub(term=1), seen=GROUP.node, directory=directory)
+    return accepts(lambda: InvariantChecker._commits(checker, leader, commit=1, led=True))
+
+
+@rule
+def a_fault_hits_a_majority(up):
+    return len(up) >= GROUPS["majority"](len(NODES))
+
+
+@rule
+def a_fault_hits_only_a_minority(up):
+    return len(down(up)) <= GROUPS["minority"](len(NODES))
 
 
 @pytest.mark.parametrize("holds", RULES)
