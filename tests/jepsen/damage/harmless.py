@@ -376,6 +376,12 @@ HARMLESS = (
     Harmless("lock", "(drop|fail) acquire", "the resource only compares tokens"),
     Harmless(
         "lock",
+        "delay use",
+        "the resource never saw a higher token",
+        lambda damage: damage.op.value == max(op.value for op in _ops(damage.history, "use")),
+    ),
+    Harmless(
+        "lock",
         ".* token of acquire",
         "it was never used",
         lambda damage: (
