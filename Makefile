@@ -44,7 +44,7 @@ guards: $(VENV)/.installed-dev      ## the rest of CI: slow and live tests, muta
 	@$(CHECKS) --level guards
 
 verify: $(VENV)/.installed-dev      ## static checks only; changes nothing
-	@$(CHECKS) format lint types mypyc imports
+	@$(CHECKS) --keep-going format lint types mypyc imports
 
 fix: $(VENV)/.installed-dev         ## reformat and repair what can be repaired
 	$(BIN)/ruff check --fix .

@@ -274,9 +274,10 @@ def summarize(
     left_out = [name for name in steps_of(level) if name not in {each.name for each in outcomes}]
     skipped = [outcome.name for outcome in outcomes if re.search(r"\bskipped\b", outcome.note)]
     failed = [outcome.name for outcome in outcomes if not outcome.passed]
-    for other, count in sorted(counts.items()):
+    for other in LEVELS:
         if other != level:
-            print(f"`make {other}` runs {count} other tests")
+            tests = f"{counts[other]} other tests" if other in counts else "other tests"
+            print(f"`make {other}` runs {tests}")
     if options.before_guards and "mypyc" in left_out:
         left_out.remove("mypyc")
         print("mypyc is left to `make guards`, which compiles the same modules")
@@ -320,6 +321,9 @@ def main(arguments: list[str], *, may_be_empty: bool = False) -> int:
         # All at once: a stage that is never reached must not keep the results of an older run.
         for name in names:
             results_of(options.level, name).unlink(missing_ok=True)
+        if options.before_guards:
+            for name in steps_of("guards"):
+                results_of("guards", name).unlink(missing_ok=True)
     for ending in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(ending) is not signal.SIG_IGN:
             signal.signal(ending, signal.default_int_handler)

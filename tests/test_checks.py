@@ -100,6 +100,7 @@ def test_a_failed_stage_ends_the_run_unless_it_is_to_keep_going(checks, tmp_path
     stages = [{"lint": python(FAIL)}, {"live": python(TOUCH_LATE, mark)}]
     done = checks(stages)
     assert done.returncode == 1 and "partial: not run: live" in done.stdout
+    assert "`make guards` runs other tests" in done.stdout
     assert not mark.exists()
     assert checks(stages, "--keep-going").returncode == 1
     assert mark.exists()
@@ -120,6 +121,17 @@ def test_only_what_has_passed_since_the_last_fresh_run_is_resumed(checks) -> Non
     assert checks([{"lint": python(FAIL)}, *sound]).returncode == 1
     for _ in range(2):
         assert checks(broken, "--resume").returncode == 1
+
+
+def test_a_fresh_run_of_both_levels_drops_older_results_of_the_guards(checks, tmp_path) -> None:
+    older = tmp_path / "guards-slow.jsonl"
+    older.touch()
+    stages = [{"lint": python(FAIL)}]
+    checks(stages)
+    checks(stages, "--before-guards", "--resume")
+    assert older.exists()
+    checks(stages, "--before-guards")
+    assert not older.exists()
 
 
 REPAIRED = """
