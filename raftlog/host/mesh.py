@@ -2,6 +2,10 @@
 
 One node of a pair dials first, so that there is only one connection of each kind; see `dials`. A
 peer counts as connected when both connections are up. When either breaks, both are closed.
+
+The other side may get there first, and begin to send. Those frames are held until the peer counts
+as connected here too. Otherwise their replies would be dropped, and if the link never came up, no
+disconnect would end what they have announced, such as a full disk.
 """
 
 from __future__ import annotations
@@ -165,6 +169,8 @@ class _Link:
     up: bool = False
     down: trio.Event = field(default_factory=trio.Event)
     """Set when the link's connections are closed."""
+    held: bytearray = field(default_factory=bytearray)
+    """The whole frames that the first connection has received before the second was up."""
 
 
 class Mesh:
@@ -563,16 +569,33 @@ class Mesh:
         else:
             stream = Stream(sock, max_pending_bytes=self._max_pending_bytes)
         stream.has_priority = True
-        self._established(theirs, stream)
+        link = self._established(theirs, stream)
         reason = "this node has closed the connection"
         try:
             take = partial(self.events.receive, theirs.replica)
             refuse = partial(_bad_frame, theirs.replica, stream)
             frames = FrameTaker(take, refuse, self._max_frame_bytes)
-            await stream.run(partial(self.run_pass, frames.consume))
+            if link.up and link.held:
+                held = memoryview(bytes(link.held))
+                link.held.clear()
+                self.run_pass(frames.consume, held)
+            await stream.run(partial(self._consume, link, stream, frames))
             reason = stream.error or "it has closed the connection"
         finally:
             self._ended(theirs.replica.node, stream, reason)
+
+    def _consume(
+        self, link: _Link, stream: Stream, frames: FrameTaker, view: memoryview
+    ) -> tuple[int, int]:
+        """Deliver the whole frames in `view`, or hold them until the link is up."""
+        if link.up:
+            return self.run_pass(frames.consume, view)
+        refuse = partial(_bad_frame, link.replica, stream)
+        used, wanted = FrameTaker(lambda frame: None, refuse, self._max_frame_bytes).consume(view)
+        link.held += view[:used]
+        if len(link.held) > self._max_pending_bytes + self._max_frame_bytes:
+            self._take_down(link, "its second connection has not come up")
+        return used, wanted
 
     async def _handshake(
         self, sock: socket.socket, node: int | None, kind: int, peer: str
@@ -633,7 +656,7 @@ class Mesh:
         )
         return self.identities.complete(hello, None if other is None else other.node)
 
-    def _established(self, theirs: Hello, stream: Stream) -> None:
+    def _established(self, theirs: Hello, stream: Stream) -> _Link:
         node = theirs.replica.node
         link = self._links.get(node)
         same = link is not None and (link.replica, link.incarnation) == (
@@ -653,6 +676,7 @@ class Mesh:
             self._dial_failures.pop(node, None)
             log.info("peer connected", peer=node)
             self.events.peer_connected(link.replica)
+        return link
 
     def _ended(self, node: int, stream: Stream, reason: str) -> None:
         link = self._links.get(node)

@@ -6,7 +6,7 @@ import socket
 import ssl
 import struct
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from itertools import pairwise
 from random import Random
@@ -14,6 +14,7 @@ from typing import Any
 
 import pytest
 import trio
+import trio.testing
 import trustme
 from structlog.testing import capture_logs
 
@@ -605,3 +606,50 @@ async def test_no_cause_is_guessed_when_a_peer_hangs_up() -> None:
     theirs.close()
     with ours, pytest.raises(ConnectionResetError, match=r"handshake: see its log$"):
         await read_hello_frame(ours)
+
+
+async def half_link(peer: Peer, kind: int, sent: bytes) -> trio.SocketStream:
+    """Open one of node 2's connections, and send this after the handshake."""
+    stream = await trio.open_tcp_stream("127.0.0.1", peer.port)
+    await stream.send_all(encode_hello(hello(2, connection_kind=kind)))
+    await stream.receive_some()
+    await stream.send_all(sent)
+    return stream
+
+
+@pytest.mark.parametrize(("first", "second"), [(CONTROL, BULK), (BULK, CONTROL)])
+async def test_frames_wait_until_both_connections_are_up(first: int, second: int) -> None:
+    peer = Peer(hello(1))
+    peer.events.peer_connected = lambda replica: peer.events.frames.append(b"connected")
+    sent = framed(b"one") + framed(b"two") + framed(b"three")
+    async with running(peer), await half_link(peer, first, sent[:-2]) as stream:
+        await trio.testing.wait_all_tasks_blocked()
+        async with await half_link(peer, second, b""):
+            await until(lambda: len(peer.events.frames) == 3)
+            await stream.send_all(sent[-2:])
+            await until(lambda: len(peer.events.frames) == 4)
+    assert peer.events.frames == [b"connected", b"one", b"two", b"three"]
+
+
+async def test_frames_of_a_link_that_never_came_up_are_dropped() -> None:
+    peer = Peer(hello(1))
+    async with running(peer):
+        async with await half_link(peer, CONTROL, framed(b"my disk is full")) as stream:
+            await stream.send_eof()
+            await end_of(stream)
+        async with (
+            await half_link(peer, CONTROL, b""),
+            await half_link(peer, BULK, framed(b"restarted")),
+        ):
+            await until(lambda: b"restarted" in peer.events.frames)
+    assert peer.events.frames == [b"restarted"]
+
+
+async def test_frames_that_wait_for_the_other_connection_are_bounded() -> None:
+    peer = Peer(hello(1))
+    async with running(peer), await half_link(peer, BULK, b"") as stream:
+        with suppress(trio.BrokenResourceError):
+            await stream.send_all(framed(bytes(FRAME_BYTES_MAX)) * 20)
+        await end_of(stream)
+        assert not peer.events.frames
+        await works(peer)
