@@ -2,7 +2,7 @@
 
 One broker of each pair dials (`raftlog.engine.network.dialing`). It opens a control and a bulk
 connection, each with the real handshake. A peer counts as connected when both are up, and when one
-breaks both are closed.
+breaks both are closed. Its frames are held until it is connected.
 """
 
 from __future__ import annotations
@@ -73,6 +73,8 @@ class _Link:
     incarnation: int
     connections: dict[int, tuple[Stream[bytes], _Dial | None]] = field(default_factory=dict)
     up: bool = False
+    held: list[tuple[int, FrameSplitter, bytes]] = field(default_factory=list)
+    """What the first connection has received before the second was up."""
 
 
 class SimMesh:
@@ -272,8 +274,13 @@ class SimMesh:
             link.up = True
             self._world.note(self._address, "peer-up", node)
             self.events.peer_connected(link.replica)
+            while link.held:
+                self._received(link, *link.held.pop(0))
 
     def _received(self, link: _Link, kind: int, splitter: FrameSplitter, item: bytes) -> None:
+        if not link.up:
+            link.held.append((kind, splitter, item))
+            return
         node = link.replica.node
         for frame in splitter.feed(item):
             self._world.note_frame(self._address, CONNECTION_NAMES[kind], node, frame)
@@ -285,6 +292,7 @@ class SimMesh:
 
     def _take_down(self, link: _Link) -> None:
         connections, link.connections = link.connections, {}
+        link.held.clear()
         for stream, dial in connections.values():
             stream.close()
             if dial is not None:
