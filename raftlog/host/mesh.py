@@ -594,7 +594,9 @@ class Mesh:
         used, wanted = FrameTaker(lambda frame: None, refuse, self._max_frame_bytes).consume(view)
         link.held += view[:used]
         if len(link.held) > self._max_pending_bytes + self._max_frame_bytes:
-            self._take_down(link, "its second connection has not come up")
+            reason = "its second connection has not come up"
+            log.warning("peer refused", peer=link.replica.node, reason=reason)
+            self._take_down(link, reason)
         return used, wanted
 
     async def _handshake(

@@ -652,4 +652,5 @@ async def test_frames_that_wait_for_the_other_connection_are_bounded() -> None:
             await stream.send_all(framed(bytes(FRAME_BYTES_MAX)) * 20)
         await end_of(stream)
         assert not peer.events.frames
+        assert peer.lines("peer refused") == ["its second connection has not come up"]
         await works(peer)
