@@ -1,4 +1,4 @@
-"""A cluster of the last release is upgraded under load, broker by broker, and goes back."""
+"""A cluster of an earlier release is upgraded under load, broker by broker, and goes back."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ BROKERS = (1, 2, 3)
 PARTITIONS = 6
 
 
-@pytest.fixture(params=sorted({BELOW_TOP_LEVEL, RELEASES[-1]}), ids=lambda each: each.commit)
+@pytest.fixture(params=sorted({BELOW_TOP_LEVEL, *RELEASES[-2:]}), ids=lambda each: each.commit)
 def release(request: pytest.FixtureRequest) -> Release:
     return request.param
 
