@@ -7,7 +7,9 @@ from random import Random
 
 import pytest
 
-SEEDS = [1, pytest.param(Random().getrandbits(32), marks=pytest.mark.soak, id="drawn")]
+DRAWN_SEED = pytest.param(Random().getrandbits(32), marks=pytest.mark.soak, id="drawn")
+"""A new seed in each run. As an argument, it is shown with any failure."""
+SEEDS = [1, DRAWN_SEED]
 """CI always tries the same inputs, and `make soak` new ones."""
 
 

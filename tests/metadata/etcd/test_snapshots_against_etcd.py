@@ -18,6 +18,7 @@ from metadata.store.state.rows import LEASE, MODIFIED
 from tests.metadata.store import etcd
 from tests.metadata.store.histories import LEASES, TTL_S, Histories, dated
 from tests.metadata.store.test_against_etcd import Ours
+from tests.soak import DRAWN_SEED
 
 pytestmark = pytest.mark.soak
 
@@ -55,12 +56,16 @@ def asked(etcd: Any, ours: Ours, history: list[Operation]) -> None:
             assert answer == theirs, operation
 
 
-@pytest.mark.guard
-def test_an_etcd_continues_from_a_snapshot_of_a_store(tmp_path: Path) -> None:
-    seed = Random().getrandbits(32)
+@pytest.mark.parametrize("seed", [pytest.param(1, marks=pytest.mark.guard), DRAWN_SEED])
+@pytest.mark.parametrize("compacted", ["partly", "wholly"])
+def test_an_etcd_continues_from_a_snapshot_of_a_store(
+    tmp_path: Path, compacted: str, seed: int
+) -> None:
     ours, histories, file = Ours(1), Histories(Random(seed)), tmp_path / "store.db"
     for operation in (*writes(Random(seed)), *histories.history(LENGTH)):
         ours.ask(dated(operation, ours.keys.revision))
+    if compacted == "wholly":
+        ours.ask(Compact(ours.keys.revision))
     file.write_bytes(b"".join([part for _, part in saved(ours.keys, ours.auth)]))
     status = json.loads(run("etcdutl", "snapshot", "status", file, "-w", "json"))
     assert status["revision"] == ours.keys.revision
@@ -68,13 +73,16 @@ def test_an_etcd_continues_from_a_snapshot_of_a_store(tmp_path: Path) -> None:
     run("etcdutl", "snapshot", "restore", file, "--data-dir", tmp_path / "data")
     first = ours.keys.compacted + 1
     with etcd.running(tmp_path) as restored:
+        # The watch ends at this put. Without history, it would have no other event to wait for.
+        asked(restored, ours, [ALL, Put(b"last", b"")])
         events = [event for event in ours.events() if event[0][MODIFIED] >= first]
         assert restored.events(first, ours.keys.revision) == events
-        asked(restored, ours, [ALL, *histories.history(LENGTH), ALL])
+        asked(restored, ours, [*histories.history(LENGTH), ALL])
 
 
-def test_a_store_continues_from_a_snapshot_of_an_etcd(tmp_path: Path) -> None:
-    random, file = Random(), tmp_path / "etcd.db"
+@pytest.mark.parametrize("seed", [DRAWN_SEED])
+def test_a_store_continues_from_a_snapshot_of_an_etcd(tmp_path: Path, seed: int) -> None:
+    random, file = Random(seed), tmp_path / "etcd.db"
     with etcd.running(tmp_path) as original:
         for operation in writes(random):
             original.ask(operation)
