@@ -37,6 +37,7 @@ T = TypeVar("T")
 CANCEL_AGAIN_S: Final = 1.0
 """A task that has lost its lease is cancelled again at this interval, until it leaves its block.
 Its code may swallow a cancellation, as `asyncio.wait_for` can before Python 3.12."""
+SIGNAL_CHECK_S: Final = 0.1
 
 
 @async_block
@@ -117,18 +118,33 @@ async def _member(
 @asynccontextmanager
 async def _opened(opener: Opener) -> AsyncIterator[Store]:
     _running_loop()
-    thread = StoreThread(opener)
+    thread = StoreThread(opener, start=False)
     try:
         with thread.opening():
-            await asyncio.wrap_future(thread.opened)
+            await _wait_until_open(thread)
         yield Store(thread)
     finally:
         thread.stop()
         try:
-            if not thread.forked:
+            if thread.is_running:
                 await asyncio.wrap_future(thread.ended)
         finally:
             thread.close()  # this only waits if the task was cancelled once more
+
+
+async def _wait_until_open(thread: StoreThread) -> None:
+    """Wait in short steps, so that the main thread gets to run signal handlers.
+
+    A signal does not wake asyncio's loop if the kernel gives it to another thread, or if it arrives
+    just before the loop goes to sleep.
+    """
+    opened = asyncio.wrap_future(thread.opened)
+    try:
+        while not opened.done():
+            await asyncio.wait([opened], timeout=SIGNAL_CHECK_S)
+        opened.result()
+    finally:
+        opened.cancel()  # Otherwise asyncio logs the error that a cancelled caller has not read.
 
 
 def _call(

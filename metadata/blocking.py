@@ -193,7 +193,7 @@ class Store:
     """A replicated key-value store with blocking calls. `close` it, or use it in `with`."""
 
     def __init__(self, opener: Opener, cancel: threading.Event | None = None) -> None:
-        self.thread = thread = StoreThread(opener)
+        self.thread = thread = StoreThread(opener, start=False)
         try:
             with thread.opening():
                 while not wait([thread.opened], CANCEL_CHECK_S).done:

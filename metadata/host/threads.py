@@ -6,9 +6,9 @@ import atexit
 import os
 import sys
 import threading
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Future
-from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from contextlib import AbstractAsyncContextManager, contextmanager
 from copy import copy
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
@@ -42,10 +42,12 @@ class ThreadWork(Future[T]):
 class StoreThread:
     """Opens a store in its own thread, and runs other threads' calls in that event loop."""
 
-    def __init__(self, opener: Opener) -> None:
-        """Start a thread that opens the store with `opener`, and runs its event loop. The caller
-        should then wait for the future `self.opened` inside `with self.opening()`, so that a signal
-        can interrupt the wait."""
+    def __init__(self, opener: Opener, *, start: bool = True) -> None:
+        """Create a thread that opens the store with `opener`, and runs its event loop.
+
+        If a signal is to interrupt the wait for the future `self.opened`, pass `start=False`, and
+        wait inside `with self.opening()`.
+        """
         refuse_green_threads()
         self._opener = opener
         self._process = os.getpid()
@@ -65,7 +67,8 @@ class StoreThread:
         self._stopped = ""
         """The reason that was given to `stop`, or "" before that."""
         self._thread = threading.Thread(target=self._run, name="store", daemon=True)
-        self._thread.start()
+        if start:
+            self._thread.start()
         # Later the thread no longer runs, and its locks would not be released.
         atexit.register(self.close)
 
@@ -93,10 +96,22 @@ class StoreThread:
                 self.opened.set_result(None)
                 await trio.sleep_forever()
 
-    def opening(self) -> AbstractContextManager[None]:
-        """Return a context manager to use while waiting for the store to open. Inside it, SIGTERM
-        or SIGINT stops the store's thread, which ends the wait."""
-        return on_termination(lambda name: self.stop(f"the process has received {name}"))
+    @contextmanager
+    def opening(self) -> Iterator[None]:
+        """During the block, stop the store's thread on SIGTERM or SIGINT.
+
+        A thread that has not started does so once the handlers are in place. On a busy machine, the
+        member may be listening before the caller gets its next turn.
+        """
+        with on_termination(lambda name: self.stop(f"the process has received {name}")):
+            if self._thread.ident is None:
+                self._thread.start()
+            yield
+
+    @property
+    def is_running(self) -> bool:
+        """Return whether the thread has started in this process, and has not ended."""
+        return not self.forked and self._thread.is_alive()
 
     @property
     def forked(self) -> bool:
@@ -209,7 +224,7 @@ class StoreThread:
         atexit.unregister(self.close)
         if not self.forked:
             self.stop()
-            if not self.is_current:
+            if self.is_running and not self.is_current:
                 self._thread.join()
 
 

@@ -95,22 +95,65 @@ def to_main_thread(number):
     return lambda: signal.pthread_kill(threading.main_thread().ident, number)
 
 
-@pytest.mark.parametrize("open_store", [blocking.open, open_with_asyncio])
-def test_open_ends_when_a_server_has_only_noted_sigterm(waiting, open_store):
-    noted = []
+@pytest.fixture
+def noted():
+    """The signals that a server's own handler of SIGTERM has seen. The handler must be restored."""
+    numbers = []
 
     def note(number, frame):
-        noted.append(number)
+        numbers.append(number)
 
     former = signal.signal(signal.SIGTERM, note)
-    try:
-        other = once_it_listens(waiting[1], to_main_thread(signal.SIGTERM))
-        with pytest.raises(Closed, match="received SIGTERM"):
-            open_store(*waiting)
-        other.join()
-    finally:
-        assert signal.signal(signal.SIGTERM, former) is note
+    yield numbers
+    assert signal.signal(signal.SIGTERM, former) is note
+
+
+@pytest.mark.parametrize("open_store", [blocking.open, open_with_asyncio])
+def test_open_ends_when_a_server_has_only_noted_sigterm(waiting, open_store, noted):
+    other = once_it_listens(waiting[1], to_main_thread(signal.SIGTERM))
+    with pytest.raises(Closed, match="received SIGTERM"):
+        open_store(*waiting)
+    other.join()
     assert noted == [signal.SIGTERM]
+
+
+@pytest.mark.parametrize("open_store", [blocking.open, open_with_asyncio])
+def test_open_ends_on_a_signal_that_does_not_wake_the_main_thread(waiting, open_store, noted):
+    other = once_it_listens(waiting[1], lambda: signal.raise_signal(signal.SIGTERM))
+    with pytest.raises(Closed, match="received SIGTERM"):
+        open_store(*waiting)
+    other.join()
+    assert noted == [signal.SIGTERM]
+
+
+@pytest.mark.usefixtures("noted")
+@pytest.mark.parametrize("open_store", [blocking.open, open_with_asyncio])
+@pytest.mark.parametrize(
+    ("number", "error"), [(signal.SIGTERM, Closed), (signal.SIGINT, KeyboardInterrupt)]
+)
+def test_open_ends_on_a_signal_while_its_thread_starts(
+    waiting, open_store, number, error, monkeypatch
+):
+    def start_slowly(thread):
+        monkeypatch.undo()
+        thread.start()
+        wait_for(lambda: listens(waiting[1]), PATIENCE_S, "the member")
+        signal.raise_signal(number)
+
+    monkeypatch.setattr(threading.Thread, "start", start_slowly)
+    with pytest.raises(error):
+        open_store(*waiting)
+
+
+@pytest.mark.parametrize("open_store", [blocking.open, open_with_asyncio])
+def test_open_fails_if_its_thread_cannot_start(waiting, open_store, monkeypatch):
+    def refuse(thread):
+        monkeypatch.undo()
+        raise RuntimeError("can't start new thread")
+
+    monkeypatch.setattr(threading.Thread, "start", refuse)
+    with pytest.raises(RuntimeError, match="can't start new thread"):
+        open_store(*waiting)
 
 
 @pytest.mark.parametrize("open_store", [blocking.open, open_with_asyncio])
