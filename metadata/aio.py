@@ -133,18 +133,22 @@ async def _opened(opener: Opener) -> AsyncIterator[Store]:
 
 
 async def _wait_until_open(thread: StoreThread) -> None:
-    """Wait in short steps, so that the main thread gets to run signal handlers.
+    """Wait, and keep waking the event loop, so that the main thread runs its signal handlers.
 
     A signal does not wake asyncio's loop if the kernel gives it to another thread, or if it arrives
     just before the loop goes to sleep.
     """
-    opened = asyncio.wrap_future(thread.opened)
+    loop = asyncio.get_running_loop()
+
+    def wake() -> None:
+        nonlocal timer
+        timer = loop.call_later(SIGNAL_CHECK_S, wake)
+
+    timer = loop.call_later(SIGNAL_CHECK_S, wake)
     try:
-        while not opened.done():
-            await asyncio.wait([opened], timeout=SIGNAL_CHECK_S)
-        opened.result()
+        await asyncio.wrap_future(thread.opened)
     finally:
-        opened.cancel()  # Otherwise asyncio logs the error that a cancelled caller has not read.
+        timer.cancel()
 
 
 def _call(

@@ -296,6 +296,26 @@ def python(program, *arguments):
     return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
 
 
+ABANDONS = """
+import asyncio, sys, metadata.aio
+async def main():
+    async with metadata.aio.open(sys.argv[1], sys.argv[2], sys.argv[2:]):
+        pass
+loop = asyncio.new_event_loop()
+loop.call_later(0.01, sys.exit, 7)
+try:
+    loop.run_until_complete(main())
+finally:
+    loop.close()
+"""
+
+
+def test_a_loop_that_is_closed_during_open_leaves_no_traceback(tmp_path, addresses):
+    done = python(ABANDONS, tmp_path, *addresses)
+    assert done.returncode == 7
+    assert "Traceback" not in done.stderr
+
+
 def test_a_member_stays_where_it_was_opened(tmp_path, addresses, monkeypatch):
     (tmp_path / "elsewhere").mkdir()
     monkeypatch.chdir(tmp_path)
