@@ -139,6 +139,7 @@ async def _wait_until_open(thread: StoreThread) -> None:
     just before the loop goes to sleep.
     """
     loop = asyncio.get_running_loop()
+    timer: asyncio.TimerHandle
 
     def wake() -> None:
         nonlocal timer
