@@ -17,8 +17,10 @@ from cli.input.completion import complete_topics
 from cli.input.names import name_argument
 from cli.input.paths import InputFile
 from cli.input.values import Amount, Seconds, Separator
+from cli.records.missing_keys import MissingKeys
 from cli.records.parsing import (
     Headers,
+    KeyCheck,
     Outgoing,
     Schemas,
     TextOptions,
@@ -55,6 +57,9 @@ if TYPE_CHECKING:
     from confluent_kafka import KafkaError, Message, Producer
 
 DISTINCT_ERRORS_MAX = 20
+NAMED_LINES_MAX = 100
+"""This many lines without a key are reported with their numbers. The others are only counted."""
+_NO_KEY = "the line has no key, and the topic is compacted"
 BUFFER_KIB = RECORDS.bytes_max // 1024 + 2048
 """librdkafka may buffer this many KiB of unsent records, which is enough for the longest line. Its
 default is 1 GiB."""
@@ -106,10 +111,11 @@ class Tally:
                 "before.max.ms): check this machine's clock, and `quorate cluster health`"
             )
             if error.name() == "INVALID_RECORD":
-                self.advice += (
-                    "; a compacted topic needs keys, and one that checks schemas needs "
-                    "--value-schema or --key-schema; a delay topic needs a time that it can read, "
-                    "within delay.max.ms. `quorate client list` names the broker's own error"
+                self.advice = (
+                    "one invalid record fails its whole batch: a compacted topic needs keys, and "
+                    "one that checks schemas needs --value-schema or --key-schema; a delay topic "
+                    f"needs a time that it can read, within delay.max.ms; {self.advice}. "
+                    "`quorate client list` names the broker's own error"
                 )
         elif error.name() == "POLICY_VIOLATION":
             self.advice = (
@@ -118,6 +124,18 @@ class Tally:
             )
         if reason in self.reasons or len(self.reasons) < DISTINCT_ERRORS_MAX:
             self.reasons[reason] = self.reasons.get(reason, 0) + 1
+
+    def count_missing_key(self, number: int) -> None:
+        """Count and report the line with this number, which a compacted topic would refuse."""
+        self.sent += 1
+        self.failed += 1
+        self.kinds.add(Failed)
+        self.advice = self.advice or "--key-separator, --key or --input json give a line its key"
+        count = self.reasons[_NO_KEY] = self.reasons.get(_NO_KEY, 0) + 1
+        if count <= NAMED_LINES_MAX:
+            note(f"quorate: line {number} has no key, and is not sent")
+        elif count == NAMED_LINES_MAX + 1:
+            note("quorate: further lines without a key are only counted")
 
 
 def schema_options(command: Command) -> Command:
@@ -308,7 +326,8 @@ def produce(
     Exits with 0 only if every record was acknowledged as required by --acks. Counts and throughput
     are printed on stderr. The command stops at the first line that is invalid, or that the client
     library refuses; the lines before it are sent. If a broker refuses a record, the command
-    continues with the next one.
+    continues with the next one. A compacted topic needs keys: a blank line without one is skipped,
+    and any other fails alone.
 
     Keys are hashed as in librdkafka, with CRC-32. Add `-X partitioner=murmur2_random` for a topic
     that Java's clients, Kafka Streams, Connect, kafka-python or aiokafka write, and
@@ -323,7 +342,9 @@ def produce(
     how = TextOptions(
         key_separator or None, key_encoding, value_encoding, _encoded(null), _encoded(key)
     )
-    lines = reader(source, form, how, _encoders(topic, chosen, target))
+    tally = Tally()
+    missing_keys = MissingKeys(topic, target, tally.count_missing_key)
+    lines = reader(source, form, how, _encoders(topic, chosen, target), missing_keys.admits)
     warn_of_idle_headers(topic, headers, target)
     destination = topic
     if delay is not None:
@@ -350,7 +371,6 @@ def produce(
     if partition < 0 and partition_count > 1:
         lines = warn_of_partitioner(lines, destination, target)
     common: Headers = [(name, os.fsencode(value)) for name, value in headers]
-    tally = Tally()
     send_all(client, topic, partition, common, lines, tally, delivery_timeout_s, output)
 
 
@@ -389,17 +409,23 @@ def _warn_of_change(part: str, sentence: str) -> None:
 
 
 def reader(
-    source: Path, form: str, how: TextOptions, schemas: Schemas | None = None
+    source: Path,
+    form: str,
+    how: TextOptions,
+    schemas: Schemas | None = None,
+    admits: KeyCheck | None = None,
 ) -> Iterator[Outgoing]:
     """Return an iterator that parses the input's lines, as text or JSON, into records to send."""
     if form == "text":
-        return schema_records(source, how, schemas) if schemas else text_records(source, how)
+        if schemas:
+            return schema_records(source, how, schemas, admits)
+        return text_records(source, how, admits)
     if how != TextOptions():
         raise Invalid(
             "with --input json the lines determine keys, encodings and nulls: "
             "leave out the options that set them"
         )
-    return _warn_of_seconds(json_records(source, schemas or {}))
+    return _warn_of_seconds(json_records(source, schemas or {}, admits))
 
 
 def _warn_of_seconds(records: Iterator[Outgoing]) -> Iterator[Outgoing]:

@@ -36,6 +36,8 @@ Headers = list[tuple[str, bytes | None]]
 Schemas = Mapping[str, "RegistryEncoder"]
 """The encoders of "key" and "value", for those that have a schema."""
 _NO_SCHEMAS: Schemas = MappingProxyType({})
+KeyCheck = Callable[[int, bool], bool]
+"""Gets the number of a line without a key, and whether it is blank. Returns whether to send it."""
 
 
 class Outgoing(NamedTuple):
@@ -62,9 +64,19 @@ class TextOptions(NamedTuple):
     """A line without a key of its own gets this key."""
 
 
-def text_records(source: Source, how: TextOptions) -> Iterator[Outgoing]:
+def text_records(
+    source: Source, how: TextOptions, admits: KeyCheck | None = None
+) -> Iterator[Outgoing]:
     """Yield a record for each line, without its line end. Raises InvalidFile for an invalid
     line."""
+    for _, key, value in _split_lines(source, how, admits):
+        yield Outgoing(key, value)
+
+
+def _split_lines(
+    source: Source, how: TextOptions, admits: KeyCheck | None
+) -> Iterator[tuple[int, bytes | None, bytes | None]]:
+    """Yield the number, the key and the value of each line that is to be sent."""
     separator, key_encoding, value_encoding, null, usual_key = how
     decode_key, decode_value = _DECODERS[key_encoding], _DECODERS[value_encoding]
     for number, line in enumerate(lines(source, RECORDS, binary=True), 1):
@@ -72,9 +84,14 @@ def text_records(source: Source, how: TextOptions) -> Iterator[Outgoing]:
         value: bytes | None = line
         if separator is not None and separator in line:
             key, _, value = line.partition(separator)
+        if key == null:
+            key = None
+        if key is None and admits is not None and not admits(number, not line.strip()):
+            continue
         try:
-            yield Outgoing(
-                None if key is None or key == null else decode_key(key),
+            yield (
+                number,
+                None if key is None else decode_key(key),
                 None if value is None or value == null else decode_value(value),
             )
         except (ValueError, binascii.Error) as error:
@@ -82,10 +99,12 @@ def text_records(source: Source, how: TextOptions) -> Iterator[Outgoing]:
             raise InvalidFile(source, cause, number) from error
 
 
-def schema_records(source: Source, how: TextOptions, schemas: Schemas) -> Iterator[Outgoing]:
+def schema_records(
+    source: Source, how: TextOptions, schemas: Schemas, admits: KeyCheck | None = None
+) -> Iterator[Outgoing]:
     """Yield a record for each line, and encode its JSON key or value with the given schemas. Blank
     lines are skipped if values have a schema."""
-    for number, (key, value, *_) in enumerate(text_records(source, how), 1):
+    for number, key, value in _split_lines(source, how, admits):
         is_blank = (key is None or how.key is not None) and value is not None and not value.strip()
         if is_blank and "value" in schemas:
             continue
@@ -102,7 +121,9 @@ def _prefixed(text: bytes | None, encoder: RegistryEncoder | None) -> bytes | No
     return text if text is None or encoder is None else encoder.encode(text).prefixed
 
 
-def json_records(source: Source, schemas: Schemas = _NO_SCHEMAS) -> Iterator[Outgoing]:
+def json_records(
+    source: Source, schemas: Schemas = _NO_SCHEMAS, admits: KeyCheck | None = None
+) -> Iterator[Outgoing]:
     """Yield a record for each line, which must be a JSON object. Raises InvalidFile otherwise."""
     for number, line in enumerate(lines(source, RECORDS), 1):
         try:
@@ -120,12 +141,14 @@ def json_records(source: Source, schemas: Schemas = _NO_SCHEMAS) -> Iterator[Out
         if errors != "strict" and not (isinstance(found, dict) and "payload" in found):
             decoded(line, source, number)  # only kcat writes any bytes into its strings
         try:
-            yield _record(found, text, errors, schemas)
+            record = _record(found, text, errors, schemas)
         except UnicodeEncodeError:
             cause = "a string has half of a surrogate pair, or a header's name is not UTF-8"
             raise InvalidFile(source, cause, number) from None
         except ValueError as error:
             raise InvalidFile(source, str(error), number) from error
+        if record.key is not None or admits is None or admits(number, False):
+            yield record
 
 
 def _record(found: Any, text: str, errors: str, schemas: Schemas = _NO_SCHEMAS) -> Outgoing:

@@ -7,12 +7,12 @@ check only advises: if it fails or is slow, the records are sent without it.
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from concurrent.futures import wait
 from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import Final
+from typing import Any, Final, TypeVar
 
 from cli.records.parsing import Outgoing
 from cli.records.partitioners import PlacedKey, fnv1a, misplaced, murmur2
@@ -24,6 +24,7 @@ from partitions.tools.admin import connecting
 from partitions.tools.target import Target
 from partitions.tools.threads import started
 
+T = TypeVar("T")
 SAMPLE_S: Final = 0.9
 PARTITIONS_MAX: Final = 8
 OFFSETS_PER_PARTITION: Final = 200
@@ -31,6 +32,7 @@ KEYS_PER_PARTITION: Final = 16
 KEY_BYTES_MAX: Final = 2048
 _BATCH_BYTES_MAX: Final = 16 << 20
 _POLICY: Final = "cleanup.policy"
+_TIERED: Final = "remote.storage.enable"
 _OTHER_PARTITIONERS: Final = {"murmur2_random": murmur2, "fnv1a_random": fnv1a}
 
 
@@ -45,9 +47,7 @@ class KeySample:
     async def collect(self, client: Client) -> None:
         """Read recent keys of a few partitions, unless the topic is not compacted."""
         topic = self.topic
-        settings = await configs.describe(client, configs.ConfigOwnerType.TOPIC, [topic], [_POLICY])
-        policy = settings.get(topic, {}).get(_POLICY)
-        if policy is None or "compact" not in (policy.value or ""):
+        if not await is_compacted(client, topic):
             return
         [described] = (await client.metadata([topic])).topics
         self.partition_count = len(described.partitions)
@@ -115,17 +115,35 @@ def warn_of_partitioner(
 def _sample(topic: str, target: Target) -> KeySample:
     """Return the keys that can be read within SAMPLE_S: none, if the user may not read."""
     sample = KeySample(topic)
+    ask_briefly(target, sample.collect, SAMPLE_S)
+    return sample
 
-    def collect() -> None:
+
+def ask_briefly(
+    target: Target, question: Callable[[Client], Coroutine[Any, Any, T]], limit_s: float
+) -> T | None:
+    """Return the result of `question`, or None if it fails or takes longer than `limit_s`."""
+
+    def ask() -> T:
         with connecting.connected(target) as client:
             client.retry = NO_RETRY
             # A broker that hangs must leave time to read from the others.
-            client.timeout_s = SAMPLE_S / 2
+            client.timeout_s = limit_s / 2
             connecting.complete(connecting.greet(client))
-            connecting.complete(sample.collect(client))
+            return connecting.complete(question(client))
 
-    wait([started(collect)], SAMPLE_S)
-    return sample
+    answer = started(ask)
+    has_answer = wait([answer], limit_s).done and answer.exception() is None
+    return answer.result() if has_answer else None
+
+
+async def is_compacted(client: Client, topic: str) -> bool:
+    """Return whether the topic is compacted. A tiered one never is, even if it shows the brokers'
+    default of `compact`."""
+    kind = configs.ConfigOwnerType.TOPIC
+    found = await configs.describe(client, kind, [topic], [_POLICY, _TIERED])
+    settings = {name: each.value or "" for name, each in found.get(topic, {}).items()}
+    return "compact" in settings.get(_POLICY, "") and settings.get(_TIERED) != "true"
 
 
 async def _offsets(

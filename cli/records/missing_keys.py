@@ -1,0 +1,45 @@
+"""Keeps lines without a key from a compacted topic.
+
+The broker would refuse the whole batch of such a record, and with it the good lines around it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import cached_property
+from typing import Final
+
+from cli.records.placement import ask_briefly, is_compacted
+from partitions.client import Client
+from partitions.tools.admin.subjects import final_topic
+from partitions.tools.target import Target
+
+POLICY_S: Final = 5.0
+"""The longest wait for the topic's cleanup.policy."""
+
+
+class MissingKeys:
+    """Decides what becomes of the lines without a key. `refuse` gets the numbers of those that
+    fail."""
+
+    def __init__(self, topic: str, target: Target, refuse: Callable[[int], None]) -> None:
+        self._topic = topic
+        self._target = target
+        self._refuse = refuse
+
+    def admits(self, number: int, is_blank: bool) -> bool:
+        """Return whether the line with this number, which has no key, is to be sent."""
+        if not self._needs_keys:
+            return True
+        if not is_blank:
+            self._refuse(number)
+        return False
+
+    @cached_property
+    def _needs_keys(self) -> bool:
+        """Return whether the topic, or a delay topic's target, is known to be compacted."""
+
+        async def read(client: Client) -> bool:
+            return await is_compacted(client, await final_topic(client, self._topic))
+
+        return bool(ask_briefly(self._target, read, min(POLICY_S, self._target.timeout_s)))
