@@ -144,7 +144,11 @@ def _check_group(image: MetadataImage, resource: ConfigResource) -> None:
         text = f"only groups with ids of 1 to {GROUP_CHARACTERS_MAX} characters can have settings"
         raise MetadataError(ErrorCode.INVALID_REQUEST, text)
     if resource not in image.configs and image.configured_groups >= GROUPS_MAX:
-        text = f"{GROUPS_MAX} groups have settings, which is the limit"
+        text = (
+            f"{GROUPS_MAX} groups have settings, which is the limit. Deleted groups and queues "
+            "keep theirs: see them with `quorate config list --group GROUP --changed`, and remove "
+            "them with `quorate config unset --group GROUP SETTING...`"
+        )
         raise MetadataError(ErrorCode.POLICY_VIOLATION, text)
 
 

@@ -182,7 +182,7 @@ def test_the_number_of_groups_with_settings_is_limited(monkeypatch: pytest.Monke
     setting = "consumer.session.timeout.ms"
     for group, value in ((a, "50000"), (a, "50001"), (b, "50000")):
         image = change(image, group, ConfigChange(SET, setting, value))
-    with pytest.raises(MetadataError, match="which is the limit"):
+    with pytest.raises(MetadataError, match=r"which is the limit.*config unset --group"):
         alter_configs(image, c, [ConfigChange(SET, setting, "50000")])
     image = change(image, a, ConfigChange(DELETE, setting))
     assert change(image, c, ConfigChange(SET, setting, "50000")).configured_groups == 2
