@@ -36,6 +36,7 @@ def prepare(sources: Sources, on_done: Callable[[], None]) -> Iterator[None]:
     uncommitted: set[int] = set()
     yield from groups.find_partitions(sources, read, uncommitted)
     yield from share_groups.find_partitions(sources, read)
+    sources.share_groups.traffic.forget_deleted_topics(sources.metadata.image.topics)
     sources.share_groups.forget_deleted_groups()
     sources.groups.rewinds.learn([(group, 0) for group in read], lambda is_known: None)
 

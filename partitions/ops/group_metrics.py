@@ -211,7 +211,7 @@ SHARE_GROUPS.counters(
     "quorate_share_group_deliveries_total",
     ("group",),
     "Records that this broker has delivered to members, including redeliveries. Only the first "
-    f"{GROUPS_MAX} groups have counters, until they are deleted.",
+    f"{GROUPS_MAX} groups have counters, until they or their topics are deleted.",
     _by_share_group(lambda traffic: traffic.delivered),
 )
 SHARE_GROUPS.counters(

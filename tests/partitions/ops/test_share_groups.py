@@ -186,3 +186,13 @@ def test_the_counters_of_a_group_end_when_it_is_deleted_and_their_sum_stays() ->
     assert not [name for name, rows in found.items() if any(GROUP in row[0] for row in rows)]
     of_all = found["kafka_server_sharegroupmetrics_recordacknowledgements_total"]
     assert of_all[0] == (("Accept",), 4)
+
+
+def test_a_group_whose_topics_are_gone_leaves_its_counters_to_another(monkeypatch) -> None:
+    monkeypatch.setattr(traffic, "GROUPS_MAX", 1)
+    counters = traffic.GroupTraffic()
+    assert counters.of("old", b"a") is counters.of("old", b"b")
+    counters.forget_deleted_topics({b"a", b"c"})
+    assert counters.of("new", b"c") is counters.others
+    counters.forget_deleted_topics({b"c"})
+    assert counters.of("new", b"c") is counters.groups["new"]

@@ -242,7 +242,7 @@ class LedSharePartition:
             kept.adopt(limits, now_us)
             kept.end_pauses(now_us)
             return kept
-        traffic = self._leader.traffic.of(self.key.group_id)
+        traffic = self._leader.traffic.of(self.key.group_id, self.key.topic_id)
         chance = self._reactor.random.random
         return SharePartition(state, limits, traffic, now_us=now_us, chance=chance)
 

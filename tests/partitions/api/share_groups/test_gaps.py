@@ -36,7 +36,7 @@ def test_only_the_records_of_a_compacted_batch_are_acquired(codec: Codec) -> Non
     assert member.fetch() == [(4999, 4999), (9000, 9001)]
     member.fetch((4999, 4999, ACCEPT), (9000, 9001, ACCEPT))
     assert offsets(services) == {("t", 0): (20_001, 0)}
-    assert services.share_groups.traffic.of("workers").delivered == 3
+    assert services.share_groups.traffic.groups["workers"].delivered == 3
 
 
 def test_max_records_counts_records_and_a_batch_is_decoded_once(
