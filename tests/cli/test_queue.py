@@ -27,6 +27,8 @@ from partitions.client.groups.share_consumer import (
     PartitionId,
 )
 from partitions.records.record import Record
+from partitions.tools.admin import share_counts
+from partitions.wire import ApiKey
 from tests.cli.conftest import Runner
 from tests.cli.simulated_groups import Broker
 
@@ -250,3 +252,31 @@ def test_a_queue_is_created_and_counted(
         | none
         | {"expired": 10},
     ]
+
+
+def test_a_list_asks_once_for_what_grows_with_the_queues(
+    quorate: Runner, quiet: None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    broker, pages, topics = Broker(monkeypatch), [], []
+    names = [f"jobs-{n}" for n in range(4)]
+    for name in names:
+        assert quorate("queue", "create", name, "--backoff", "10s").code == 0
+        broker.write(TopicPartition(name, 0), [1, 1])
+
+    async def admin_ports(client, brokers):
+        return dict.fromkeys(brokers, SimpleNamespace(address="the admin port"))
+
+    def samples(*arguments):
+        pages.append(arguments)
+        labels = {"group": "jobs-2", "topic": "jobs-2", "partition": "0"}
+        return [("quorate_share_group_backoff_records", labels, 1.0)]
+
+    monkeypatch.setattr(share_counts, "admin_ports", admin_ports)
+    monkeypatch.setattr(share_counts, "samples", samples)
+    broker.tamper(ApiKey.METADATA, lambda response: topics.append(len(response.topics)))
+    for given in [], names:
+        del pages[:], topics[:]
+        rows = json.loads(quorate("queue", "list", *given, "-o", "json").out)
+        assert [row["backoff"] for row in rows] == [None, None, 1, None]
+        assert len(pages) == 1
+        assert sum(count > 1 for count in topics) <= 3, "all topics are listed for each queue"

@@ -23,18 +23,17 @@ from cli.shared_options import Header, Target, output_option, target_options
 from cli.terminal.output import emit_record, emit_rows, note
 from partitions.client import Client, topics
 from partitions.errors import ErrorCode
-from partitions.tools.admin import configs, delays, two_replicas
+from partitions.tools.admin import configs, two_replicas
 from partitions.tools.admin.connecting import doing, run
-from partitions.tools.admin.groups import COORDINATOR
-from partitions.tools.admin.queues.lookup import PREFIX, all_queues, find_queue, require_queue
+from partitions.tools.admin.queues.lookup import PREFIX, require_queue
 from partitions.tools.admin.queues.settings import (
     OF_DEAD_LETTERS,
+    OF_MESSAGES,
     OPTIONS,
     all_pauses_ms,
     of_workers,
 )
-from partitions.tools.admin.queues.stats import QueueStats, settings_of
-from partitions.tools.admin.queues.stats import stats as stats_of
+from partitions.tools.admin.queues.stats import listed, settings_of
 from partitions.tools.errors import AlreadyExists, Failed, Invalid
 from partitions.tools.words import duration
 
@@ -107,9 +106,9 @@ async def _create(
     await _set(client, configs.ConfigOwner(configs.GROUP, name), settings)
     if name not in there:
         await _drop_former_options(client, name, settings)
-    if not await _create_topic(client, dead_letter_topic, 1, OF_DEAD_LETTERS):
+    if not await _create_topic(client, dead_letter_topic, 1, OF_MESSAGES | OF_DEAD_LETTERS):
         await _set(client, configs.ConfigOwner(configs.TOPIC, dead_letter_topic), OF_DEAD_LETTERS)
-    is_new = await _create_topic(client, name, partitions, {})
+    is_new = await _create_topic(client, name, partitions, OF_MESSAGES)
     if is_new:
         await two_replicas.warn(client, [name, dead_letter_topic])
     return is_new
@@ -261,7 +260,7 @@ def list_queues(names: tuple[str, ...], output: str, target: Target) -> None:
     to read, offsets are counted instead, including those of transaction markers and of messages
     that compaction has removed.
     """
-    rows = run(target, _rows, names)
+    rows = run(target, listed, names)
     columns = {
         "open": "OPEN",
         "locked": "LOCKED",
@@ -280,20 +279,6 @@ def list_queues(names: tuple[str, ...], output: str, target: Target) -> None:
             note(f"quorate: partition {each['partition']} of {row['queue']}: {each['reason']}")
         if problem := row["dead_letter_problem"]:
             note(f"quorate: warning: the dead letters of {row['queue']} are stuck: {problem}")
-
-
-async def _rows(client: Client, names: tuple[str, ...]) -> list[QueueStats]:
-    rows = []
-    queues = [await find_queue(client, name, complete=True) for name in names]
-    if not queues:
-        topics = await require_queue(client)
-        with doing("listing the groups", COORDINATOR):
-            queues = await all_queues(client, topics, complete=True)
-    delay_topics = await delays.all_delay_topics(client, [each.topic for each in queues])
-    for each in queues:
-        with doing(f"asking for the progress of group {each.group!r}", COORDINATOR):
-            rows.append(await stats_of(client, each, delay_topics=delay_topics))
-    return rows
 
 
 former_name(queue, "stats", now="list")

@@ -6,7 +6,7 @@ they also run in simulation. They are grouped by subject:
 
 - Topics: `topics`, `topic_partitions`, `configs`, `compaction`, `refused_records`, `subjects`,
   `two_replicas`, `delays` (delay topics), and the folder `tiering`.
-- Groups: `groups`, `group_rows`, and the folder `queues`.
+- Groups: `groups`, `group_rows`, `share_counts`, and the folder `queues`.
 - Brokers: `brokers`, `broker_metrics`, `log_dirs`, `loggers`, `draining`, and the folder
   `reassignments`.
 - The cluster: `cluster_description`, `quorum`, `voters`, `redundancy` and `store`. `broker_views`

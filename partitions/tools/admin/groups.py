@@ -5,7 +5,7 @@ The commands, the console and the debug bundle share these operations.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from metadata.input.text import hint
 from partitions import wire
@@ -13,7 +13,6 @@ from partitions.client import (
     NO_RETRY,
     Client,
     ClientError,
-    LeaderDestination,
     TopicPartition,
     by_topic,
 )
@@ -33,9 +32,7 @@ from partitions.client.groups.progress import (
     progress_of_all,
 )
 from partitions.client.groups.resets import Goal, Move
-from partitions.client.sockets import Sockets
 from partitions.errors import ErrorCode
-from partitions.tools.admin.broker_metrics import admin_ports, samples
 from partitions.tools.admin.connecting import doing, failure, silent, told
 from partitions.tools.admin.error_codes import code_name, type_of
 from partitions.tools.admin.group_rows import (
@@ -48,18 +45,14 @@ from partitions.tools.admin.group_rows import (
     SubtopologyRow,
 )
 from partitions.tools.admin.group_stalls import stalls
+from partitions.tools.admin.share_counts import LOCKED, REDELIVERED, ShareCounts
 from partitions.tools.admin.topic_partitions import PartitionSelection, existing, offsets_failure
 from partitions.tools.errors import Failed, NotFound, TimedOut, common_type
-from partitions.tools.target import step_s
 
 Plan = Goal | Mapping[TopicPartition, Goal]
 """Where to reset a group's offsets to: one goal for all partitions, or one for each."""
 
 
-LOCKED, REDELIVERED, BACKOFF = "locked", "redelivered", "backoff"
-METRICS_S = 3.0
-"""A broker gets this many seconds to respond to an HTTP request for its metrics. The limit grows
-with a `--timeout` above the default."""
 COORDINATOR = "its coordinator and the leaders of its partitions"
 """When a request about a consumer, share or streams group takes long, a message tells the user
 which brokers have to respond. This is the phrase that names them."""
@@ -187,7 +180,7 @@ async def _share_rows(
     client: Client, group: DescribedGroup, found: GroupProgress, with_locks: bool
 ) -> list[OffsetRow]:
     asks = with_locks and group.members
-    counts = await record_counts(client, group.name, found.partitions) if asks else {}
+    counts = await ShareCounts(client).of(group.name, found.partitions) if asks else {}
     return [
         {
             **_offset_row(partition, each),
@@ -196,40 +189,6 @@ async def _share_rows(
         }
         for partition, each in found.partitions.items()
     ]
-
-
-async def record_counts(
-    client: Client,
-    group: str,
-    partitions: Iterable[TopicPartition],
-    kinds: Sequence[str] = (LOCKED, REDELIVERED),
-) -> dict[TopicPartition, dict[str, int]]:
-    """Read a share group's counts of locked, redelivered or backed-off records from the leaders'
-    metrics.
-
-    The client must have looked up the partitions' leaders before. Partitions whose leader does not
-    respond are left out.
-    """
-    leaders = filter(
-        None, [client.routes.known.get(LeaderDestination(*each)) for each in partitions]
-    )
-    found: dict[TopicPartition, dict[str, int]] = {}
-    try:
-        ports = await admin_ports(client, {leader.node for leader in leaders})
-    except (Failed, ClientError):  # the client may not ask for brokers' settings
-        return found
-    tls = client.network.security.tls if isinstance(client.network, Sockets) else None
-    names = {f"quorate_share_group_{name}_records": name for name in kinds}
-    for address, _ in ports.values():
-        try:
-            said = samples(address, step_s(METRICS_S, client.timeout_s), tls) if address else ()
-        except OSError:
-            continue
-        for metric, labels, value in said:
-            if metric in names and labels["group"] == group:
-                partition = TopicPartition(labels["topic"], int(labels["partition"]))
-                found.setdefault(partition, {})[names[metric]] = int(value)
-    return found
 
 
 # --- streams groups

@@ -41,8 +41,10 @@ class PartitionSelection(NamedTuple):
 async def existing(client: Client, wanted: Sequence[PartitionSelection]) -> list[TopicPartition]:
     """List the partitions that the `topic[:partition,...]` arguments in `wanted` stand for. Fail if
     a topic or a partition does not exist."""
-    counts = {x.name or "": len(x.partitions) for x in (await client.metadata()).topics}
-    await require_listed(client, [each.topic for each in wanted], counts)
+    names = dict.fromkeys(each.topic for each in wanted)
+    topics = (await client.metadata(names)).topics
+    counts = {each.name or "": len(each.partitions) for each in topics if each.partitions}
+    await require_listed(client, names, counts)
     return existing_in(counts, wanted)
 
 

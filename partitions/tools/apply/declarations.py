@@ -35,6 +35,8 @@ class DeclaredTopic(DeclaredSettings):
     partitions: int = -1
     replication_factor: int = -1
     target: str = ""
+    initial: Mapping[str, str] = field(default_factory=dict)
+    """A new topic gets these settings, unless the file has other values. An old one does not."""
 
 
 class DeclaredSchema(NamedTuple):

@@ -80,6 +80,8 @@ def read_declarations(path: Path) -> Declarations:
     topics = [
         replace(x, defaults=queues.OF_DEAD_LETTERS) if x.name in dead_letters else x for x in topics
     ]
+    of_queues = dead_letters | {each.name for each in groups}
+    topics = [replace(x, initial=queues.OF_MESSAGES) if x.name in of_queues else x for x in topics]
     sizes = {each.name: _size_limit(each) for each in topics}
     delay_topics = [_delay_topic(*each) for each in root.entries("rooms")]
     topics += [replace(x, config={**sizes.get(x.target, {}), **x.config}) for x in delay_topics]

@@ -125,7 +125,8 @@ class TopicComparison:
             )
 
     def _creating(self, topic: DeclaredTopic, count: int) -> ApplyStep:
-        client, name, config = self._client, topic.name, {**topic.defaults, **topic.config}
+        client, name = self._client, topic.name
+        config = {**topic.initial, **topic.defaults, **topic.config}
         factor = 1 if topic.target else topic.replication_factor
         create = partial(topics.create, client, name, count, factor, config, exist_ok=True)
         if topic.target in self._present:

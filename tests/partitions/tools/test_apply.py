@@ -8,7 +8,7 @@ from copy import copy
 import pytest
 
 from cli.exits import ExitCode
-from partitions.client import Client, ClientError, topics
+from partitions.client import Client, ClientError, TopicPartition, topics
 from partitions.errors import ErrorCode
 from partitions.tools.admin.cluster_description import Levels
 from partitions.tools.apply import applying
@@ -217,3 +217,13 @@ def test_a_delay_topic_follows_the_size_limit_of_its_target(apply):
     changes(apply(FILE))
     larger = changes(apply(FILE.replace("= 2", "= 2\nconfig.max.message.bytes = 5000000")))
     assert [(x[0], x[3]) for x in larger] == [("orders", "5000000"), ("delay.orders", "5000000")]
+
+
+def test_new_queues_are_not_compacted_whatever_the_default_is(apply, broker, quorate):
+    assert quorate("config", "set", "--cluster", "log.cleanup.policy=compact").code == 0
+    assert quorate("queue", "create", "jobs").code == 0
+    changes(apply(FILE + "[queues.t]"))
+    for name in "jobs", "dlq.jobs", "mails", "dlq.mails":
+        broker.write(TopicPartition(name, 0), [1])  # without a key
+    with pytest.raises(ClientError, match="key"):
+        broker.write(TopicPartition("t", 0), [1])  # An existing topic keeps its policy.

@@ -15,7 +15,7 @@ from partitions.client.groups.resets import Goal
 from partitions.errors import ErrorCode
 from partitions.tools.admin import groups
 from partitions.tools.admin.group_rows import ResetRow
-from partitions.tools.admin.groups import LOCKED, REDELIVERED
+from partitions.tools.admin.share_counts import LOCKED, REDELIVERED
 from partitions.tools.admin.topic_partitions import PartitionSelection
 from partitions.tools.errors import ClusterUnavailable, Denied, Failed, TimedOut
 

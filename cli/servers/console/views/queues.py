@@ -19,12 +19,12 @@ from cli.servers.console.visit import Visit
 from metadata.input.text import printable
 from partitions.client import ClientError, results
 from partitions.tools.admin.connecting import told
-from partitions.tools.admin.groups import LOCKED
 from partitions.tools.admin.queues import dead_letters
 from partitions.tools.admin.queues.journal import unsent_dead_letters
 from partitions.tools.admin.queues.lookup import ShareQueue, all_queues
 from partitions.tools.admin.queues.replay import Replay, ReplayOutcome
 from partitions.tools.admin.queues.stats import stats
+from partitions.tools.admin.share_counts import LOCKED
 from partitions.tools.errors import Failed
 
 PER_PAGE: Final = 20
@@ -74,7 +74,6 @@ async def _stats(visit: Visit, queue: ShareQueue, counted_bytes: int) -> Data:
             stats,
             *(visit.client, queue),
             delay_topics=await all_delay_topics(visit),
-            with_locks=False,
             counted_bytes=counted_bytes,
         ),
     )

@@ -4,7 +4,7 @@ topic that the group's settings name."""
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -124,15 +124,40 @@ async def find_queue(client: Client, name: str, *, complete: bool = False) -> Sh
     comes the only group that reads the topic and has a dead-letter topic. If there is none, the
     names that `quorate queue create` would choose are assumed. `complete` is as in `all_queues`.
     """
+    return (await find_queues(client, [name], complete=complete))[0]
+
+
+async def find_queues(
+    client: Client, names: Sequence[str], *, complete: bool = False
+) -> list[ShareQueue]:
+    """Find each queue as `find_queue` does, but list the cluster's topics and groups only once."""
+    topics = await require_queue(client, *[name.partition(":")[0] for name in names])
+    by_topic: dict[str, list[ShareQueue]] | None = None
+
+    async def readers_of(topic: str) -> list[ShareQueue]:
+        nonlocal by_topic
+        if by_topic is None:
+            by_topic = {}
+            for each in await all_queues(client, topics, complete=complete):
+                by_topic.setdefault(each.topic, []).append(each)
+        return by_topic.get(topic, [])
+
+    return [await _find(client, name, topics, readers_of) for name in names]
+
+
+async def _find(
+    client: Client,
+    name: str,
+    topics: Collection[str],
+    readers_of: Callable[[str], Awaitable[list[ShareQueue]]],
+) -> ShareQueue:
     topic, _, group = name.partition(":")
-    topics = await require_queue(client, topic)
     chosen = group or topic
     dead_letter_topic = configured = (await dead_letter_topics(client, [chosen])).get(chosen)
     if dead_letter_topic is None and not group:
         queues = []
         if ConfigSource.DYNAMIC_GROUP not in await _setting_sources(client, topic):
-            found = await all_queues(client, topics, complete=complete)
-            queues = [each for each in found if each.topic == topic]
+            queues = await readers_of(topic)
         if len(queues) > 1:
             names = ", ".join(each.name for each in queues)
             raise Invalid(f"several groups consume {topic}: name one of {names}")

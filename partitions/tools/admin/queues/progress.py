@@ -43,13 +43,18 @@ class Offsets(NamedTuple):
     were deleted before the group reached them; otherwise 0."""
 
 
-async def offsets(client: Client, queue: ShareQueue) -> dict[TopicPartition, Offsets]:
+async def offsets(
+    client: Client,
+    queue: ShareQueue,
+    known: Mapping[TopicPartition, progress.GroupPosition] | None = None,
+) -> dict[TopicPartition, Offsets]:
     """Return the log start offset, the end offset and the share group's start offset for each
     partition of the topic of `queue`. A share group that has read nothing is taken to be at the log
-    start offset."""
+    start offset. `known` has the group's positions, if the caller has requested them already."""
     partitions = await existing(client, [PartitionSelection(queue.topic, ())])
     firsts = (await positions(client, dict.fromkeys(partitions, EARLIEST))).required()
-    known = await progress.positions(client, queue.group, GroupProtocol.SHARE)
+    if known is None:
+        known = await progress.positions(client, queue.group, GroupProtocol.SHARE)
     # The end offsets are requested last, so that messages produced meanwhile count as open.
     ends = (await positions(client, dict.fromkeys(partitions, LATEST))).required()
     found = {}

@@ -16,6 +16,9 @@ OPTIONS: Final = {
     "backoff_max": "share.redelivery.backoff.max.ms",
 }
 """The share group's setting behind each option of a queue."""
+OF_MESSAGES: Final = {"cleanup.policy": "delete"}
+"""A queue's topics are created with these settings, whatever the cluster's defaults are. A
+compacted topic refuses messages without a key, and removes open ones whose key is used again."""
 OF_DEAD_LETTERS: Final = {
     "errors.deadletterqueue.group.enable": "true",
     "retention.ms": "-1",

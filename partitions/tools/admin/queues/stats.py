@@ -3,16 +3,19 @@ locked, done and dead-lettered."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import TypedDict
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple, TypedDict
 
-from partitions.client import Client
+from partitions.client import Client, TopicPartition
 from partitions.client.groups.descriptions import GroupProtocol, describe
+from partitions.client.groups.progress import GroupPosition, positions
 from partitions.tools.admin import configs, delays
-from partitions.tools.admin.groups import BACKOFF, LOCKED, record_counts
+from partitions.tools.admin.connecting import doing
+from partitions.tools.admin.groups import COORDINATOR
 from partitions.tools.admin.queues.journal import unsent_dead_letters
-from partitions.tools.admin.queues.lookup import ShareQueue
+from partitions.tools.admin.queues.lookup import ShareQueue, all_queues, find_queues, require_queue
 from partitions.tools.admin.queues.progress import RecordCounter, backlogs, offsets
+from partitions.tools.admin.share_counts import BACKOFF, LOCKED, ShareCounts
 
 
 class QueueLimit(TypedDict):
@@ -52,29 +55,76 @@ async def settings_of(client: Client, name: str) -> dict[str, configs.SettingRow
     return {row["name"]: row for row in rows}
 
 
+class _Group(NamedTuple):
+    """What is the same for all topics that a share group reads."""
+
+    positions: Mapping[TopicPartition, GroupPosition]
+    workers: int
+    settings: Mapping[str, str | None]
+
+
+async def _group(client: Client, name: str) -> _Group:
+    known = await positions(client, name, GroupProtocol.SHARE)
+    described = await describe(client, name, [GroupProtocol.SHARE])
+    settings = {key: row["value"] for key, row in (await settings_of(client, name)).items()}
+    return _Group(known, 0 if described is None else len(described.members), settings)
+
+
+async def listed(client: Client, names: Sequence[str]) -> list[QueueStats]:
+    """Count the messages of the named queues by state, or of all queues if no name is given.
+
+    Locked messages and those in backoff are counted too, by blocking HTTP requests for the brokers'
+    metrics. What queues have in common is requested once, since it grows with their number.
+    """
+    if names:
+        queues = await find_queues(client, names, complete=True)
+    else:
+        topics = await require_queue(client)
+        with doing("listing the groups", COORDINATOR):
+            queues = await all_queues(client, topics, complete=True)
+    by_target: dict[str, list[delays.DelayTopic]] = {}
+    for delay_topic in await delays.all_delay_topics(client, [each.topic for each in queues]):
+        by_target.setdefault(delay_topic.target, []).append(delay_topic)
+    groups: dict[str, _Group] = {}
+    rows, share_counts = [], ShareCounts(client)
+    for queue in queues:
+        with doing(f"asking for the progress of group {queue.group!r}", COORDINATOR):
+            if queue.group not in groups:
+                groups[queue.group] = await _group(client, queue.group)
+            delay_topics = by_target.get(queue.topic, ())
+            rows.append(await _row(client, queue, groups[queue.group], delay_topics, share_counts))
+    return rows
+
+
 async def stats(
     client: Client,
     queue: ShareQueue,
     *,
     delay_topics: Sequence[delays.DelayTopic] = (),
-    with_locks: bool = True,
     counted_bytes: int | None = None,
 ) -> QueueStats:
     """Count the messages of a queue (a topic that a share group reads) by state.
 
     Done messages were accepted or dead-lettered; expired ones were deleted before either happened.
-    `delay_topics` lists the cluster's delay topics, which hold records until they are due. With
-    `with_locks`, messages that are locked or in backoff are counted too, by blocking HTTP requests
-    for the brokers' metrics. `counted_bytes` overrides how many bytes are fetched to count
-    messages.
+    `delay_topics` lists the cluster's delay topics, which hold records until they are due.
+    `counted_bytes` overrides how many bytes are fetched to count messages. The brokers' metrics are
+    not read, so locked messages and those in backoff are unknown if there may be any.
     """
-    partitions = await offsets(client, queue)
+    group = await _group(client, queue.group)
+    return await _row(client, queue, group, delay_topics, None, counted_bytes)
+
+
+async def _row(
+    client: Client,
+    queue: ShareQueue,
+    group: _Group,
+    delay_topics: Sequence[delays.DelayTopic],
+    share_counts: ShareCounts | None,
+    counted_bytes: int | None = None,
+) -> QueueStats:
+    partitions = await offsets(client, queue, group.positions)
     said = await backlogs(client, queue.group, partitions)
-    group = await describe(client, queue.group, [GroupProtocol.SHARE])
-    workers = 0 if group is None else len(group.members)
-    settings = {
-        name: row["value"] for name, row in (await settings_of(client, queue.group)).items()
-    }
+    workers, settings = group.workers, group.settings
     isolation = settings.get("share.isolation.level")
     counter = RecordCounter(
         client, committed=isolation == "read_committed", bytes_max=counted_bytes
@@ -85,9 +135,8 @@ async def stats(
     before = [x.first + await counter.count(at, x.first, x.start) for at, x in partitions.items()]
     may_pause = left and settings.get("share.redelivery.backoff.ms", "0") != "0"
     counts = {}
-    if with_locks and (workers or may_pause):
-        counts = await record_counts(client, queue.group, partitions, (LOCKED, BACKOFF))
-    counts = {partition: each for partition, each in counts.items() if partition in partitions}
+    if share_counts is not None and (workers or may_pause):
+        counts = await share_counts.of(queue.group, partitions)
     locked = [each[LOCKED] for each in counts.values() if LOCKED in each]
     pausing = [each[BACKOFF] for each in counts.values() if BACKOFF in each]
     own = [
@@ -101,7 +150,7 @@ async def stats(
     return {
         "queue": queue.name,
         "open": left,
-        "locked": sum(locked) if locked or not workers else None,
+        "locked": min(left, sum(locked)) if locked or not workers else None,
         "done": sum(before) + sum(ahead.values()) - left - expired,
         "expired": expired,
         "dead": await _dead(client, queue.dead_letter_topic, counted_bytes)
