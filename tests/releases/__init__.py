@@ -33,6 +33,7 @@ RELEASES = (
     Release("0.6.0", "73552e9b", 10),
     Release("0.7.0", "2959248f", 10),
     Release("0.8.0", "d97e24aa", 10),
+    Release("0.9.0", "d95f8d78", 10),
 )
 BELOW_TOP_LEVEL = [each for each in RELEASES if each.level < LEVEL_MAX][-1]
 """The last release after which `quorate cluster upgrade` has something to do."""
