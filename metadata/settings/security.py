@@ -446,7 +446,8 @@ QUOTAS: tuple[ConfigDef, ...] = (
     ConfigDef(
         "quota.window.size.seconds",
         int32(1, low=1),
-        "The length of each window of `quota.window.num`.",
+        "The length of each window of `quota.window.num`. Under `request_percentage`, only Produce "
+        "requests pause for longer.",
     ),
     ConfigDef(
         "controller.quota.window.num",

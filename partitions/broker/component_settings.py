@@ -93,10 +93,11 @@ def compaction_settings(
 
 def quota_windows(live: LiveSettings) -> QuotaWindows:
     """Return for how long a client can save up unused quota for a burst."""
-    clients_s = live.integer("quota.window.num") * live.integer("quota.window.size.seconds")
+    window_s = live.integer("quota.window.size.seconds")
+    clients_s = live.integer("quota.window.num") * window_s
     prefix = "controller.quota.window"
     controller_s = live.integer(f"{prefix}.num") * live.integer(f"{prefix}.size.seconds")
-    return QuotaWindows(clients_s * 1_000_000, controller_s * 1_000_000)
+    return QuotaWindows(clients_s * 1_000_000, controller_s * 1_000_000, window_s * 1_000_000)
 
 
 def topic_defaults(live: LiveSettings) -> TopicDefaults:

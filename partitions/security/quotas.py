@@ -108,7 +108,7 @@ def _in_debt(allowances: dict[K, Allowance], now_us: int) -> dict[K, Allowance]:
 class ClientLimits:
     """The token buckets of one client; None where it has no such quota."""
 
-    __slots__ = ("busy", "consumed", "mutations", "of_api", "produced")
+    __slots__ = ("busy", "consumed", "mutations", "of_api", "produced", "window_us")
 
     def __init__(
         self,
@@ -116,6 +116,8 @@ class ClientLimits:
         consumed: Allowance | None = None,
         busy: Allowance | None = None,
         mutations: Allowance | None = None,
+        *,
+        window_us: int = SECOND_US,
     ) -> None:
         self.produced = produced
         """Bytes of Produce requests."""
@@ -126,6 +128,9 @@ class ClientLimits:
         self.mutations = mutations
         """Partitions created and deleted (KIP-599). The controller counts them for the whole
         cluster."""
+        self.window_us = window_us
+        """The longest pause that `busy` imposes on a request other than Produce, as in Kafka. A
+        consumer whose heartbeats waited for the debt of producers would lose its partitions."""
         own = [
             (_PRODUCE, produced),
             (_FETCH, consumed),
@@ -140,7 +145,13 @@ class ClientLimits:
         """Charge a handled request to the client's quotas: the time since `since_us` to its
         request-time quota, and for Produce also `size` bytes to its byte rate. `key` is the
         request's API key. Return whether the response may have to be throttled."""
-        in_debt = self.busy is not None and self.busy.use(now_us, now_us - since_us)
+        busy = self.busy
+        # Other requests than Produce do not wait for a debt of more than a window, so they add
+        # nothing to one. It would grow without end, and stop the client's producers for an hour.
+        in_debt = busy is not None and (
+            (key != _PRODUCE and busy.wait_us(now_us) > self.window_us)
+            or busy.use(now_us, now_us - since_us)
+        )
         if key == _PRODUCE:
             return (self.produced is not None and self.produced.use(now_us, size)) or in_debt
         return in_debt or key in self.of_api
@@ -154,7 +165,10 @@ class ClientLimits:
         """Return how long the client is throttled after a request with this API key."""
         own = self.of_api.get(key)
         wait_us = 0 if own is None else own.wait_us(now_us)
-        return wait_us if self.busy is None else max(wait_us, self.busy.wait_us(now_us))
+        if self.busy is None:
+            return wait_us
+        debt_us = self.busy.wait_us(now_us)
+        return max(wait_us, debt_us if key == _PRODUCE else min(debt_us, self.window_us))
 
 
 class QuotaWindows(NamedTuple):
@@ -169,6 +183,8 @@ class QuotaWindows(NamedTuple):
     controller_us: int = 11 * SECOND_US
     """controller.quota.window.num times controller.quota.window.size.seconds; for partition
     mutations."""
+    one_window_us: int = SECOND_US
+    """quota.window.size.seconds; see `ClientLimits.window_us`."""
 
 
 class QuotaThrottle(NamedTuple):
@@ -245,7 +261,8 @@ class ClientQuotas:
                 CONTROLLER_MUTATION_RATE,
             )
         ]
-        limits = ClientLimits(*found) if any(found) else None
+        window_us = self._windows.one_window_us
+        limits = ClientLimits(*found, window_us=window_us) if any(found) else None
         self._clients[user, client_id] = limits
         return limits
 

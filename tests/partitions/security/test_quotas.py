@@ -132,9 +132,32 @@ def test_the_wait_is_that_of_the_request() -> None:
     assert limits.wait_us(ApiKey.METADATA, 0) == 0, "its own connection is paused, not the others"
     limits.handled(ApiKey.METADATA, 10, 0, SECOND_US // 2)
     now_us = SECOND_US // 2
-    assert limits.wait_us(ApiKey.METADATA, now_us) == 4 * SECOND_US, (
+    assert limits.wait_us(ApiKey.PRODUCE, now_us) == 4 * SECOND_US, (
         "half a second at 10%, one saved"
     )
+    assert limits.wait_us(ApiKey.METADATA, now_us) == SECOND_US
+
+
+@pytest.mark.parametrize("window_us", [SECOND_US, 3 * SECOND_US])
+def test_only_produce_waits_for_more_than_a_window_of_request_time(window_us: int) -> None:
+    both = {CONSUMER_BYTE_RATE: "1000", REQUEST_PERCENTAGE: "1"}
+    limit = {(QuotaEntity(user="a"), key): value for key, value in both.items()}
+    limits = quotas_of(limit, QuotaWindows(one_window_us=window_us)).of("a", "x", 0)
+    assert limits is not None
+    limits.handled(ApiKey.PRODUCE, 10, 0, SECOND_US)
+    assert limits.wait_us(ApiKey.PRODUCE, SECOND_US) == 99 * SECOND_US
+    assert limits.handled(ApiKey.HEARTBEAT, 10, SECOND_US, SECOND_US)
+    assert limits.wait_us(ApiKey.HEARTBEAT, SECOND_US) == window_us
+    limits.fetched(11_000, SECOND_US)
+    assert limits.wait_us(ApiKey.FETCH, SECOND_US) == 10 * SECOND_US, "byte rates have no cap"
+
+
+def test_requests_with_short_pauses_pile_up_no_debt() -> None:
+    limits = quotas_of({(QuotaEntity(user="a"), REQUEST_PERCENTAGE): "1"}).of("a", "x", 0)
+    assert limits is not None
+    for now_us in range(0, 60 * SECOND_US, 10_000):  # 100 consumers use 10% between them
+        limits.handled(ApiKey.HEARTBEAT, 10, now_us - 1000, now_us)
+    assert 0 < limits.wait_us(ApiKey.PRODUCE, now_us) < 2 * SECOND_US
 
 
 def test_a_changed_limit_forgives_the_debt_and_others_keep_theirs() -> None:

@@ -157,7 +157,9 @@ def test_the_time_of_handlers_counts(services: FakeServices) -> None:
 
     client = Client(services, handlers={60: slow})
     body = client.ask(60, 0, wire.describe_cluster.DescribeClusterRequest())
-    assert body.throttle_time == 4_000, "half a second is earned in five, and one was saved"
+    assert body.throttle_time == 1_000, "at most one window"
+    (debt,) = services.quotas.throttles(services.reactor.now_us())
+    assert debt.wait_us == 4 * SECOND_US, "half a second is earned in five, and one was saved"
 
 
 def test_requests_before_authentication_do_not_count(services: FakeServices) -> None:
