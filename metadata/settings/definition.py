@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from dataclasses import KW_ONLY, dataclass
-from enum import Enum, IntEnum
+from enum import Enum, IntEnum, auto
 from functools import cached_property
 from typing import NamedTuple, Protocol
 
@@ -276,6 +276,24 @@ def password(rule: SettingParser) -> Values:
     return Values(ConfigType.PASSWORD, None, rule)
 
 
+class PermissionOn(Enum):
+    """The resource on which a setting needs a permission."""
+
+    CLUSTER = auto()
+    OWNER = auto()
+    """The topic or group that gets the setting."""
+    NAMED_TOPIC = auto()
+    """The topic whose name is the setting's value."""
+
+
+class Permission(NamedTuple):
+    """A permission that a client needs in order to give a setting."""
+
+    any_of: tuple[str, ...]
+    """Names of ACL operations, of which one is enough."""
+    on: PermissionOn
+
+
 class Alias(NamedTuple):
     """Another name for a broker's setting; a value under it is multiplied by `factor`."""
 
@@ -318,6 +336,9 @@ class ConfigDef:
     side_effects: bool = False
     """True if the setting makes a cluster contact other systems, or move or delete something.
     Restores and mirrors only copy such a setting on request."""
+    permissions: tuple[Permission, ...] = ()
+    """What a client needs besides the permission to create or change the topic or group, because
+    the setting makes brokers read or write other data on its behalf."""
     read_only: bool = False
     """True if quorate itself sets this on a topic.
 

@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from typing import Final
 
-from metadata.settings.definition import ConfigDef, Pattern, Scope, int64, string
+from metadata.settings.definition import (
+    ConfigDef,
+    Pattern,
+    Permission,
+    PermissionOn,
+    Scope,
+    int64,
+    string,
+)
 
 DELAY_TARGET: Final = "delay.target.topic"
 DELAY_TARGET_ID: Final = "delay.target.id"
@@ -51,5 +59,9 @@ DELAYS: Final[tuple[ConfigDef, ...]] = (
         scope=Scope.TOPIC,
         dynamic=True,
         kafka=False,
+        permissions=(
+            Permission(("READ",), PermissionOn.OWNER),
+            Permission(("WRITE",), PermissionOn.NAMED_TOPIC),
+        ),
     ),
 )

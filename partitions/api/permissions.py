@@ -181,5 +181,5 @@ PERMISSIONS: Final[Mapping[ApiKey, tuple[NeededPermission, ...]]] = {
 - Metadata requires CREATE, on the cluster or on the topic, only to create topics automatically.
 - CreateTopics shows settings only to clients that may describe them.
 - InitProducerId without a transactional id requires WRITE on any topic, or IDEMPOTENT_WRITE.
-- Setting `delay.target.topic` requires READ on the topic, and WRITE on its target.
+- A setting that reaches other data requires more: see `ConfigDef.permissions`.
 """

@@ -18,6 +18,8 @@ from metadata.settings.definition import (
     OneOfWords,
     Parsed,
     Pattern,
+    Permission,
+    PermissionOn,
     Scope,
     Values,
     Whole,
@@ -211,8 +213,11 @@ OF_ONE_GROUP: tuple[ConfigDef, ...] = (
             "", Pattern(r"(?!__)[a-zA-Z0-9._-]{0,249}", "the name of a topic that is not internal")
         ),
         "The topic for a share group's records that are rejected or fail too often. The topic "
-        "needs `errors.deadletterqueue.group.enable=true`. Empty: they are only archived.",
+        "needs `errors.deadletterqueue.group.enable=true`. Empty: they are only archived. "
+        "Setting it needs WRITE or ALTER_CONFIGS on that topic.",
         scope=Scope.GROUP,
+        kafka_note="Kafka needs no permission on the topic.",
+        permissions=(Permission(("WRITE", "ALTER_CONFIGS"), PermissionOn.NAMED_TOPIC),),
     ),
     ConfigDef(
         "errors.deadletterqueue.copy.record.enable",

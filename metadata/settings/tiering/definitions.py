@@ -10,6 +10,8 @@ from metadata.settings.definition import (
     ConfigDef,
     Parsed,
     Pattern,
+    Permission,
+    PermissionOn,
     Scope,
     boolean,
     int32,
@@ -107,6 +109,8 @@ _OF_TOPICS = (
         scope=Scope.TOPIC,
         dynamic=True,
         kafka=False,
+        # A restore gives access to the records of every topic in the object store.
+        permissions=(Permission(("ALTER",), PermissionOn.CLUSTER),),
         copied=False,
         read_only=True,
     ),

@@ -18,11 +18,11 @@ from metadata.settings.delays import DELAY_TARGET
 from partitions.api.admin import tiering_as_settings
 from partitions.api.admin.list_config_resources import ResourceKind
 from partitions.api.admin.loggers import Config, alter_loggers, check_this_broker
-from partitions.api.admin.new_delay_topics import require_permissions
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, CancellablePending, R, RequestContext, guarded
 from partitions.api.framework.controller_calls import RequestItems, fail
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
+from partitions.api.framework.setting_permissions import require_setting_permissions
 from partitions.errors import ErrorCode, KafkaError
 from partitions.pending import Pending
 from partitions.security import CLUSTER, Operation, group_resource, topic_resource
@@ -94,9 +94,7 @@ def _items(
                 tiering_as_settings.resume(services, context, name, stops, request.validate_only)
                 items.answers.append(answer)
                 continue
-            _check(services, context, kind, name, replace=replace)
-            if kind == ResourceKind.TOPIC:
-                require_permissions(services, context, name, _given(resource.configs))
+            _check(services, context, resource, replace=replace)
             subject = _subject(kind, name, resource.configs)
             if kind == ResourceKind.BROKER_LOGGER:
                 check_this_broker(services, name)
@@ -126,13 +124,15 @@ def _subject(kind: int, name: str, configs: Sequence[Config]) -> str:
 
 
 def _check(
-    services: AdminServices, context: RequestContext, kind: int, name: str, *, replace: bool
+    services: AdminServices, context: RequestContext, resource: _Resource, *, replace: bool
 ) -> None:
-    """Check that the resource exists and that the client may change it."""
-    if kind == ResourceKind.TOPIC:
-        services.access.require(context, Operation.ALTER_CONFIGS, topic_resource(name))
-    elif kind == ResourceKind.GROUP:
-        services.access.require(context, Operation.ALTER_CONFIGS, group_resource(name))
+    """Check that this kind of resource has settings, and that the client may make the changes."""
+    kind, name = resource.resource_type, resource.resource_name
+    if kind in (ResourceKind.TOPIC, ResourceKind.GROUP):
+        owner = topic_resource(name) if kind == ResourceKind.TOPIC else group_resource(name)
+        services.access.require(context, Operation.ALTER_CONFIGS, owner)
+        given = _given(resource.configs)
+        require_setting_permissions(services, context, owner, given, is_new=False)
     elif kind == ResourceKind.BROKER or (kind == ResourceKind.BROKER_LOGGER and not replace):
         services.access.require(context, Operation.ALTER_CONFIGS, CLUSTER)
     else:

@@ -12,7 +12,7 @@ slip in. Such a record waits like any other, with its delay counted from its own
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from metadata.cluster.errors import MetadataError
@@ -21,7 +21,6 @@ from metadata.cluster.image import Topic
 from metadata.rpc import Rpc
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.kinds import DELAY_TOPIC, FILLING, kind_of
-from partitions.api.framework.context import RequestContext
 from partitions.api.framework.leader_calls import (
     LeaderOperation,
     Reply,
@@ -29,7 +28,6 @@ from partitions.api.framework.leader_calls import (
 from partitions.api.framework.leadership import PartitionLeadership, asked_topic
 from partitions.api.framework.services import BaseServices
 from partitions.errors import ErrorCode, KafkaError
-from partitions.security import Operation, topic_resource
 from raftlog.cbor_schema import BOOL, Id, Int, Items, tuple_of
 
 OPERATION: Final = "close_if_empty"
@@ -38,24 +36,6 @@ CLOSED_US: Final = 5_000_000
 _ARGUMENTS: Final = tuple_of(
     topic_id=Id(16), partitions=Items(Int(0, 2**31 - 1), 200_000), closes=BOOL
 )
-
-
-def require_permissions(
-    services: BaseServices,
-    context: RequestContext,
-    topic: str,
-    configs: Iterable[tuple[str, str | None]],
-) -> None:
-    """Check the extra permissions for making `topic` a delay topic, whose records the brokers
-    deliver to a target topic when they are due.
-
-    If `configs` set `delay.target.topic`, require READ on `topic` and WRITE on the target, because
-    the brokers deliver on the client's behalf.
-    """
-    targets = [value.strip() for name, value in configs if name == DELAY_TARGET and value]
-    for target in filter(None, targets):
-        services.access.require(context, Operation.READ, topic_resource(topic))
-        services.access.require(context, Operation.WRITE, topic_resource(target))
 
 
 class NewDelayTopics:

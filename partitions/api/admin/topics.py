@@ -17,14 +17,13 @@ from metadata.cluster.image import Topic
 from metadata.quorum.controller_operations import CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS
 from metadata.settings import ConfigSource
 from metadata.settings.kinds import FILLING, state_of
-from metadata.settings.tiering import RESTORE_FROM
-from partitions.api.admin.new_delay_topics import require_permissions
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.controller_calls import (
     Mutations,
     RequestItems,
 )
+from partitions.api.framework.setting_permissions import require_setting_permissions
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import check_not_internal, check_registry_can_go
 from partitions.security import CLUSTER, Operation, topic_resource
@@ -72,11 +71,10 @@ def _check_create(
     if times > 1:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"topics: {topic.name} is listed {times} times")
     check_not_internal(topic.name)
-    services.access.require(context, Operation.CREATE, CLUSTER, topic_resource(topic.name))
-    if any(config.name == RESTORE_FROM and config.value for config in topic.configs):
-        # A restore gives access to the records of every topic in the object store.
-        services.access.require(context, Operation.ALTER, CLUSTER)
-    require_permissions(services, context, topic.name, [(c.name, c.value) for c in topic.configs])
+    resource = topic_resource(topic.name)
+    services.access.require(context, Operation.CREATE, CLUSTER, resource)
+    given = [(config.name, config.value) for config in topic.configs]
+    require_setting_permissions(services, context, resource, given, is_new=True)
     if topic.assignments and (
         topic.num_partitions != BY_DEFAULT or topic.replication_factor != BY_DEFAULT
     ):

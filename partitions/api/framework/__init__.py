@@ -3,6 +3,7 @@
 context              the request's client, and the answers that a handler may return
 services             what all handlers get, and the interfaces of the rest of the broker
 authorization        checks permissions
+setting_permissions  checks those of settings that reach other data
 gather               combines results that arrive one by one into one response
 coroutines           runs the steps of a request that waits more than once
 response_queue       builds large responses in steps

@@ -9,8 +9,10 @@ from metadata.settings.delays import DELAY_TARGET
 from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.context import RequestContext, guarded
 from partitions.api.framework.controller_calls import ControllerCalls
+from partitions.api.framework.setting_permissions import require_setting_permissions
 from partitions.api.framework.topic_creation import BY_DEFAULT, MAKING_MAX, TopicCreation, new_topic
 from partitions.coordinators.groups.streams.topology import InternalTopic
+from partitions.errors import KafkaError
 from partitions.security import CLUSTER, Operation, topic_resource
 
 AGAIN_US = 10_000_000
@@ -55,6 +57,12 @@ class StreamsTopics:
             ]
             if denied:
                 return f"; the client may not create {', '.join(denied[:SHOWN])}"
+        for topic in topics:
+            owner = topic_resource(topic.name)
+            try:
+                require_setting_permissions(services, context, owner, topic.configs, is_new=True)
+            except KafkaError as error:
+                return f"; cannot create {topic.name}: {error.message}"
         delay_topics = [topic.name for topic in topics if DELAY_TARGET in dict(topic.configs)]
         if delay_topics:
             return f"; an internal topic cannot be a delay topic: {', '.join(delay_topics[:SHOWN])}"

@@ -1,0 +1,82 @@
+"""Decides who may give a setting to a topic or a group.
+
+Some settings make the brokers read or write other data on the client's behalf. Their definitions
+say what that needs (`ConfigDef.permissions`). Every path that takes such settings from a client
+asks here, besides checking that the client may create or change the resource at all.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from metadata.cluster.decisions.delays import target_of
+from metadata.cluster.image import MetadataImage
+from metadata.cluster.records import ConfigResource, ConfigResourceType
+from metadata.settings.definition import Permission, PermissionOn
+from metadata.settings.delays import DELAY_TARGET
+from metadata.settings.table import TOPIC_CONFIGS, every_group_config
+from partitions.api.framework.authorization import REFUSALS
+from partitions.api.framework.context import RequestContext
+from partitions.api.framework.services import BaseServices
+from partitions.errors import KafkaError
+from partitions.security import CLUSTER, Operation, Resource, ResourceKind, topic_resource
+
+_NAME_CHARACTERS_MAX = 249
+
+
+def require_setting_permissions(
+    services: BaseServices,
+    context: RequestContext,
+    owner: Resource,
+    given: Iterable[tuple[str, str | None]],
+    *,
+    is_new: bool,
+) -> None:
+    """Raise KafkaError unless the client may give these settings to the topic or group `owner`.
+
+    A value that is stored already needs nothing, because tools send all settings again to change
+    one. With `is_new`, nothing counts as stored: a topic of that name may be gone by the time that
+    the controller decides.
+    """
+    definitions = TOPIC_CONFIGS if owner.kind is ResourceKind.TOPIC else every_group_config()
+    stored = {} if is_new else _stored(services.image(), owner)
+    for name, text in given:
+        value = (text or "").strip()
+        if name in definitions and value and value != stored.get(name):
+            for permission in definitions[name].permissions:
+                _require(services, context, name, permission, _resource(permission, owner, value))
+
+
+def _stored(image: MetadataImage, owner: Resource) -> Mapping[str, str]:
+    """Return the settings that change nothing if they are sent again."""
+    if owner.kind is not ResourceKind.TOPIC:
+        return image.config(ConfigResource(ConfigResourceType.GROUP, owner.name))
+    stored = dict(image.topic_config(owner.name))
+    if target_of(image, stored) is None:
+        # The same name would bind the delay topic to a topic that it does not deliver to yet.
+        stored.pop(DELAY_TARGET, None)
+    return stored
+
+
+def _resource(permission: Permission, owner: Resource, value: str) -> Resource:
+    if permission.on is PermissionOn.NAMED_TOPIC:
+        return topic_resource(value)
+    return CLUSTER if permission.on is PermissionOn.CLUSTER else owner
+
+
+def _require(
+    services: BaseServices,
+    context: RequestContext,
+    setting: str,
+    permission: Permission,
+    resource: Resource,
+) -> None:
+    operations = [Operation[name] for name in permission.any_of]
+    if any(services.access.is_allowed(context, each, resource) for each in operations):
+        return
+    services.access.audit.refused(context, operations[0], resource)
+    where = f"{resource.kind.name.lower()} {resource.name[:_NAME_CHARACTERS_MAX]}"
+    if resource == CLUSTER:
+        where = "the cluster"
+    text = f"{setting} needs {' or '.join(permission.any_of)} on {where}"
+    raise KafkaError(REFUSALS[resource.kind], text)
