@@ -108,9 +108,20 @@ class RegistryEncoder:
         try:
             data = schema.encode(text, name, self._warn)
         except (InvalidData, InvalidSchema) as error:
-            raise ValueError(f"the {self._field} does not fit schema {entry.id}. {error}") from None
+            cause = f"the {self._field} does not fit schema {entry.id}. {error}"
+            raise ValueError(cause + self._why_older(entry)) from None
         size = schema.indexes_size(data)
         return EncodedField(entry, name or schema.type_name(data), data[:size], data[size:])
+
+    def _why_older(self, entry: SchemaEntry) -> str:
+        """Explain why a line got `entry`, if that is not the latest version."""
+        if entry is self._default.entry:
+            return ""
+        latest = f"{self._subject}:{self._default.entry.version}"
+        return (
+            f" That is the newest version with the type that the line names in "
+            f"{self._field}_schema. --{self._field}-schema {shell_word(latest)} takes the latest"
+        )
 
     def _choose(self, schema_type: str | None, name: str | None) -> _Choice:
         if self._default.type_name or not (schema_type or name):

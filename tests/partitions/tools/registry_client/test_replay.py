@@ -61,6 +61,12 @@ def test_a_line_gets_the_newest_version_with_its_type(registry, kind, versions, 
     assert replayed(registry, kind, versions, *options) == expected
 
 
+def test_a_line_that_does_not_fit_an_older_version_is_told_why_it_got_that(registry):
+    versions = [TITLED[0] | {"additionalProperties": False}, TITLED[1]]
+    with pytest.raises(InvalidFile, match=r"newest version with the type .* t-value:2"):
+        replayed(registry, "JSON", versions)
+
+
 @pytest.mark.parametrize(
     "kind, other", [("AVRO", DEPOSIT), ("PROTOBUF", PROTO), ("JSON", TITLED[1])]
 )
