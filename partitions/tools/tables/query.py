@@ -17,7 +17,7 @@ import pyarrow as pa
 from partitions.client import Client
 from partitions.tools.admin import connecting
 from partitions.tools.admin.topic_partitions import why_unlisted
-from partitions.tools.errors import Failed, Invalid
+from partitions.tools.errors import Failed, Invalid, PreconditionFailed
 from partitions.tools.notices import ProgressReporter, note
 from partitions.tools.tables import json_fields
 from partitions.tools.tables.formats.arrow_types import (
@@ -75,7 +75,14 @@ def run_query(
     `schemas` maps topics to column definitions in SQL. The query runs in another thread, while this
     one reports progress and keeps calling `check`, which can cancel the query by raising.
     """
-    with TemporaryDirectory(prefix="quorate-sql-") as spill:
+    try:
+        folder = TemporaryDirectory(prefix="quorate-sql-")
+    except OSError as error:
+        raise PreconditionFailed(
+            f"cannot create a temporary folder for what does not fit in memory: {error.strerror}",
+            "set TMPDIR to a writable folder",
+        ) from error
+    with folder as spill:
         database = duckdb.connect(config=_SETTINGS | {"temp_directory": spill})
         query, progress = _Query(database, target, options, schemas), ProgressReporter("records")
         running = started(lambda: query.run(text, write))
