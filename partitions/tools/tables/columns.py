@@ -79,7 +79,8 @@ class Column:
         `given` is the Arrow type that the user has specified, or the null type. `selection` has the
         fields that the query uses, and the types of the others may stay undetermined.
         """
-        self._field, self._form, self._schemas, self._given = field, form, schemas, given
+        self._field, self._form, self._schemas = field, form, schemas
+        self._given = with_leaves(given, times.since_epoch)
         self._selection, self._for_sql, self._is_guessed = selection, for_sql, form == "auto"
         self._observed: dict[SchemaVersion, pa.DataType] = {}
         self._counts: Counter[str] = Counter()

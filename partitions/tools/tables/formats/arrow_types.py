@@ -58,6 +58,9 @@ class TypeTag(StrEnum):
     NO_UNIT = auto()
     """Declared as SQL's `timestamp`, which does not say whether a number in a record means seconds,
     milliseconds or another unit."""
+    SINCE_EPOCH = auto()
+    """Declared as a date or timestamp that an integer may stand for, by the user or as Kafka
+    Connect's. The integer counts the type's units since 1970."""
 
 
 def tagged(kind: pa.DataType, tag: TypeTag, detail: str = "") -> pa.DataType:

@@ -142,6 +142,8 @@ def _converted_leaves(array: pa.Array, wanted: pa.DataType, path: Path) -> pa.Ar
         array = array.storage
     if tag is TypeTag.NUMBER and types.is_decimal(final):
         return pa.array([x and numbers.shortest(Decimal(x)) for x in array.to_pylist()], final)
+    if types.is_integer(array.type) and times.is_moment(final) and not times.takes_integers(wanted):
+        raise _misfit(path, array.type, final)
     if tag_of(wanted) is TypeTag.NO_UNIT and types.is_integer(array.type):
         for number in array.unique().to_pylist():
             times.require_microseconds(number, location_of(path))

@@ -20,9 +20,9 @@ from partitions.tools.tables.formats.arrow_types import (
     tagged,
 )
 from partitions.tools.tables.formats.decoding import FieldCount
-from partitions.tools.tables.formats.json_types import PLAIN_INTEGER, ValuePath, Within, json_kind
+from partitions.tools.tables.formats.json_types import ValuePath, Within, json_kind
 from partitions.tools.tables.formats.merging import completed, merged
-from partitions.tools.tables.formats.times import DATE_TIME
+from partitions.tools.tables.formats.times import DATE_TIME, since_epoch
 
 _PLAIN: Final = {
     "boolean": pa.bool_(),
@@ -34,8 +34,8 @@ _CONNECT: Final = "org.apache.kafka.connect.data."
 _TIMES: Final = {
     "date-time": DATE_TIME,
     "date": pa.date32(),
-    f"{_CONNECT}Timestamp": pa.timestamp("ms", "UTC"),
-    f"{_CONNECT}Date": pa.date32(),
+    f"{_CONNECT}Timestamp": since_epoch(pa.timestamp("ms", "UTC")),
+    f"{_CONNECT}Date": since_epoch(pa.date32()),
 }
 
 
@@ -86,8 +86,6 @@ def permits(root: JsonSchemaNode, path: ValuePath, kind: str) -> bool:
 
     Only types count, as in `declared_type`. A "string" is one that is no date or time.
     """
-    if kind == PLAIN_INTEGER:
-        return not _has_connect_date(root) and permits(root, path, "integer")
     known: dict[tuple[JsonSchemaNode, int], bool] = {}
     kinds = [*("array" if step is Within.LIST else "object" for step in path), kind]
 
@@ -110,20 +108,6 @@ def permits(root: JsonSchemaNode, path: ValuePath, kind: str) -> bool:
         return (node is not root or node.kind != "object") and _permits_kind(node, kinds[depth])
 
     return visit(root, 0)
-
-
-def _has_connect_date(root: JsonSchemaNode) -> bool:
-    seen = {root}
-    waiting = [root]
-    while waiting:
-        node = waiting.pop()
-        if node.kind in _PLAIN and node.get("title", str) == f"{_CONNECT}Date":
-            return True
-        for child in (*node.parts, *node.properties.values(), node.items, node.additional):
-            if child is not None and child not in seen:
-                seen.add(child)
-                waiting.append(child)
-    return False
 
 
 def _permits_kind(node: JsonSchemaNode, kind: str) -> bool:

@@ -25,9 +25,11 @@ from partitions.tools.tables.formats.arrow_types import (
     FIELDS_MAX,
     JSON_TEXT,
     MIXED,
+    TypeTag,
     bare,
     fields_of,
     item_of,
+    tag_of,
     with_item,
 )
 from partitions.tools.tables.formats.conversion import observed
@@ -71,8 +73,6 @@ class Within(Enum):
 ValuePath = tuple[str | Within, ...]
 Permits = Callable[[ValuePath, str], bool]
 """A function that tells whether a schema permits values of a `json_kind` at a path."""
-PLAIN_INTEGER: Final = "plain integer"
-"""A further kind for `Permits`: an integer that is surely not Kafka Connect's count of days."""
 
 
 class ValuePosition(NamedTuple):
@@ -139,16 +139,20 @@ def inferred(
     if strays := set(map(type, values)) - {type(None), *_classes_of(declared)}:
         if any(map(at.permits, {json_kind(each) for each in values if type(each) in strays})):
             return MIXED
-    if declared == pa.date32() and int in map(type, values) and at.permits(PLAIN_INTEGER):
-        return MIXED
     if types.is_nested(declared):
         return _of_nested(values, declared, selection, at)
     if declared in (pa.int64(), pa.float64()):
         return _of_numbers(values, declared, at)
-    if declared in (times.DATE_TIME, pa.date32()):
+    if declared == times.DATE_TIME or bare(declared) == pa.date32():
         texts = [each for each in values if type(each) is str]
-        return _of_times(texts, declared, at) if texts else declared
+        return _of_times(texts, for_column(declared), at) if texts else declared
     return declared
+
+
+def for_column(kind: pa.DataType) -> pa.DataType:
+    """Drop the mark of Kafka Connect's times. It only holds for the records of their own schema,
+    while a column also has those of others."""
+    return bare(kind) if tag_of(kind) is TypeTag.SINCE_EPOCH else kind
 
 
 def _classes_of(declared: pa.DataType) -> tuple[type, ...]:
@@ -159,9 +163,11 @@ def _classes_of(declared: pa.DataType) -> tuple[type, ...]:
         return int, Decimal, NotFinite
     if types.is_boolean(declared):
         return (bool,)
-    if declared in (pa.string(), times.DATE_TIME):
+    if times.takes_integers(declared):
+        return str, int
+    if declared == pa.string() or times.is_moment(bare(declared)):
         return (str,)
-    return (str, int) if types.is_temporal(declared) else (str, int, Decimal)
+    return str, int, Decimal
 
 
 def _of_nested(

@@ -44,6 +44,7 @@ from partitions.tools.tables.formats.json_types import (
     NotFinite,
     Permits,
     ValuePosition,
+    for_column,
     inferred,
     load,
     load_lazily,
@@ -58,7 +59,6 @@ _REALS: Final = {16: Struct("<e"), 32: Struct("<f"), 64: Struct("<d")}
 _PICKED_AT_ONCE: Final = 128
 """Values are parsed in chunks of this many, so that they stay in the CPU's cache between being
 copied and being parsed."""
-_CONNECT_TIMESTAMP: Final = pa.timestamp("ms", "UTC")
 
 
 class JsonDecoder:
@@ -78,7 +78,8 @@ class JsonDecoder:
 
     def type_of(self, values: pa.BinaryArray, selection: Selection = None) -> pa.DataType:
         way = load if selection is None else load_lazily
-        return inferred(list(map(way, values.to_pylist())), self._declared, selection, self._root)
+        found = inferred(list(map(way, values.to_pylist())), self._declared, selection, self._root)
+        return with_leaves(found, for_column)
 
     def decode(
         self,
@@ -117,13 +118,14 @@ def _as_declared(wanted: pa.DataType, declared: pa.DataType) -> pa.DataType:
         return with_item(wanted, _as_declared(item_of(wanted), item_of(declared)))
     if tag_of(declared) is TypeTag.BASE64 and is_number(wanted):
         return declared
-    if declared in (_CONNECT_TIMESTAMP, pa.date32()) and types.is_temporal(bare(wanted)):
+    has_own_unit = times.takes_integers(declared) or declared == pa.date32()
+    if has_own_unit and types.is_temporal(bare(wanted)):
         return declared
     return wanted
 
 
 def _as_written(kind: pa.DataType) -> pa.DataType:
-    if types.is_timestamp(bare(kind)) or types.is_date(kind):
+    if times.is_moment(bare(kind)):
         return pa.string()
     return JSON_TEXT if bare(kind) == JSON_TEXT else settled(kind)
 
@@ -288,8 +290,9 @@ def _scalar_ways(tagged_type: pa.DataType, path: Path) -> Ways:
     if types.is_decimal(kind):
         ways: Ways = dict.fromkeys((int, Decimal, str), partial(_decimal, kind))
         return ways | {str: partial(_of_base64, kind)} if tag is TypeTag.BASE64 else ways
-    if types.is_timestamp(kind) or types.is_date(kind):
-        return {str: str, int: time, Decimal: time}
+    if times.is_moment(kind):
+        ways = dict.fromkeys((int, Decimal), time) if times.takes_integers(tagged_type) else {}
+        return ways | {str: str}
     if types.is_time(kind):
         return {str: partial(_time_of_day, kind)}
     if types.is_boolean(kind):

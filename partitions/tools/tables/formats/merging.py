@@ -14,6 +14,7 @@ from partitions.tools.tables.formats.arrow_types import (
     JSON_TEXT,
     MIXED,
     TypeTag,
+    bare,
     fields_of,
     folded,
     item_of,
@@ -49,6 +50,8 @@ def _merged_leaves(one: pa.DataType, other: pa.DataType) -> pa.DataType:
         return numbers.merged(one, other)
     if are(times.has_unit):
         return times.merged(one, other)
+    if are(lambda each: bare(each) == pa.date32()):  # Connect's Date, or a date as text
+        return times.since_epoch(pa.date32())
     if are(types.is_string, types.is_binary):
         return pa.binary()
     return JSON_TEXT if are(JSON_TEXT.equals, types.is_struct) else MIXED

@@ -25,6 +25,7 @@ from partitions.tools.tables.formats.arrow_types import (
 from partitions.tools.tables.formats.conversion import converted, observed
 from partitions.tools.tables.formats.merging import merged
 from partitions.tools.tables.formats.selection import Selection, is_selected
+from partitions.tools.tables.formats.times import since_epoch
 
 
 @dataclass(frozen=True)
@@ -217,7 +218,7 @@ class Retype(ConversionStep):
         """Convert the array to the type `kind`. A binary array is returned unchanged, and only
         converted by the later cast to the column's type, because the user may have asked for
         bytes."""
-        return array if pa.types.is_binary(array.type) else converted(array, self.kind)
+        return array if pa.types.is_binary(array.type) else converted(array, since_epoch(self.kind))
 
 
 @dataclass(frozen=True)

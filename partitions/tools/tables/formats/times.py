@@ -26,6 +26,21 @@ def has_unit(kind: pa.DataType) -> bool:
     return any(way(bare(kind)) for way in (types.is_timestamp, types.is_duration, types.is_time))
 
 
+def since_epoch(kind: pa.DataType) -> pa.DataType:
+    """Let integers stand for the values of a date or timestamp type. Others stay as they are."""
+    return tagged(kind, TypeTag.SINCE_EPOCH) if is_moment(kind) else kind
+
+
+def is_moment(kind: pa.DataType) -> bool:
+    """Return whether an Arrow type without an annotation is a date or a timestamp."""
+    return bool(types.is_date(kind) or types.is_timestamp(kind))
+
+
+def takes_integers(kind: pa.DataType) -> bool:
+    """Return whether a schema has declared that an integer is a date or timestamp of this type."""
+    return tag_of(kind) in (TypeTag.SINCE_EPOCH, TypeTag.NO_UNIT)
+
+
 def _with_unit(kind: pa.DataType, unit: str) -> pa.DataType:
     if types.is_timestamp(kind):
         return pa.timestamp(unit, kind.tz)

@@ -132,6 +132,7 @@ MOMENT = STRING | {"format": "date-time"}
         ({"anyOf": [DAY, {"const": 1}]}, [1], pa.json_()),
         ({"anyOf": [DAY, {"const": 1}]}, ["2026-01-31"], pa.date32()),
         ({"anyOf": [CONNECT_DAY, {}]}, [1], pa.date32()),
+        ({"anyOf": [CONNECT_DAY, DAY]}, [1, "2026-01-31"], pa.date32()),
         (MOMENT, [None], pa.timestamp("us", "UTC")),
     ],
 )
@@ -147,6 +148,35 @@ def test_an_invalid_record_widens_nothing(registry):
     texts = [b'{"n":1,"s":"a"}', b'{"n":0.5}', b'{"s":[]}', b'{"at":"soon"}', b"5"]
     found = rows([framed(1, each) for each in texts], registry)
     assert found == [{"n": 1, "s": "a", "at": None}, *[REFUSED] * 4]
+
+
+@pytest.mark.parametrize("schema, text", [(DAY, "2026-01-31"), (MOMENT, "2026-01-31T09:00:00Z")])
+@pytest.mark.parametrize("is_permitted", [False, True])
+def test_only_connects_integers_are_dates(topics, schema, text, is_permitted):
+    fields = {"x": {"anyOf": [schema, {}]} if is_permitted else schema, "day": CONNECT_DAY}
+    publish(topics.registry, [{"properties": fields}], schemaType="JSON")
+    usual, integer = (framed(1, json.dumps({"x": x, "day": 1}).encode()) for x in (text, 2026))
+    first, *others = rows([usual, integer, b'{"day":1}'], topics.registry, sample=[usual])
+    assert (first["day"], others) == (date(1970, 1, 2), [REFUSED] * 2)
+    topics.put([usual] * 20 + [integer] + [usual] * 20)
+    if is_permitted:
+        query = "select count(*) from t where x::text = '2026'"
+        assert topics.sql(query, "--sample=2")[0] == [[1]]
+    else:
+        assert "'x' is 2026" in topics.refusal("select x from t")
+
+
+def test_an_integer_of_another_avro_type_is_no_date(topics):
+    versions = [record("Born", x={"type": "int", "logicalType": "date"}), record("Paid", x="int")]
+    publish(topics.registry, versions)
+    born, paid = (framed(number, avro("int", 2026)) for number in (1, 2))
+    topics.put([born] * 20 + [paid] + [born] * 20)
+    query = "select count(*) from t where x::text = '2026'"
+    assert topics.sql(query, "--sample=2")[0] == [[1]]
+
+
+def test_the_user_may_declare_an_integer_a_date():
+    assert rows([b'{"x":1}'], given={"x": pa.date32()}) == [{"x": date(1970, 1, 2)}]
 
 
 MILLIS = {"type": "int", "connect.name": "io.debezium.time.Time"}, 10**3
