@@ -16,5 +16,6 @@ The modules serve all kinds:
 - `records` encodes the records of `__consumer_offsets`, and `offsets` keeps the committed ones.
 - `offset_deletion` deletes committed offsets, and `rewinds` corrects them after a forced recovery
   or a restore. Share groups commit no offsets.
+- `epochs` decides when a group's epoch starts again.
 - `rebalances` logs why groups rebalance, and `settings` has the broker's settings for groups.
 """

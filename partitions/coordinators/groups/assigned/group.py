@@ -42,6 +42,7 @@ from partitions.coordinators.groups.assigned.requests import (
     Topics,
 )
 from partitions.coordinators.groups.assigned.subscribed_topics import SubscribedTopics
+from partitions.coordinators.groups.epochs import FIRST_EPOCH, must_restart
 from partitions.coordinators.groups.rebalances import Rebalance, RebalanceCause
 from partitions.coordinators.groups.settings import ConsumerGroupSettings
 from partitions.coordinators.runtime.state import StateChange
@@ -406,8 +407,28 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         is_first = why.cause is RebalanceCause.JOINED and len(self.members) == 1
         if self._epoch.epoch <= self._target_epoch or is_first:
             self._begun = why
-        self._epoch = GroupEpoch(max(self._epoch.epoch, self._target_epoch + 1), topics_hash)
+        epoch = max(self._epoch.epoch, self._target_epoch + 1)
+        if must_restart(epoch, is_empty=is_first or not self.members):
+            self._restart_epochs()
+            epoch = FIRST_EPOCH + 1 if self.members else FIRST_EPOCH
+        self._epoch = GroupEpoch(epoch, topics_hash)
         self._change(self.layout.group)
+
+    def _restart_epochs(self) -> None:
+        """Give the first epoch to the target assignment and to all members, which fences them.
+
+        Their heartbeats and commits still have the old epoch, so they are refused and must rejoin.
+        A member keeps its partitions until it does so or its session expires, because it may still
+        be reading them.
+        """
+        self._target_epoch = FIRST_EPOCH
+        self._change(self.layout.target_epoch)
+        for member_id, member in self.members.items():
+            position = member.position
+            if position.epoch != LEAVES_FOR_NOW:
+                member.position = position._replace(epoch=FIRST_EPOCH, previous_epoch=FIRST_EPOCH)
+                self._since[member_id] = dict.fromkeys(position.held, FIRST_EPOCH)
+                self._change(self.layout.position, member_id)
 
     def take_rebalance(self) -> Rebalance | None:
         """Return the cause of the rebalance that has begun since the last call, so that it can be

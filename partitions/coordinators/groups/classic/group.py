@@ -70,7 +70,7 @@ class ClassicGroup:
 
     @property
     def generation(self) -> int:
-        """Return the generation id, which increases with each rebalance and never decreases."""
+        """Return the generation id, which rises with each rebalance (but see `epochs`)."""
         return self._phases.generation
 
     @property

@@ -25,6 +25,7 @@ from partitions.coordinators.groups.classic.messages import (
     SyncAnswer,
     Ticket,
 )
+from partitions.coordinators.groups.epochs import FIRST_EPOCH, must_restart
 from partitions.coordinators.groups.rebalances import Rebalance, RebalanceCause
 from partitions.coordinators.groups.settings import ClassicGroupSettings
 from partitions.coordinators.runtime.state import to_client
@@ -214,6 +215,7 @@ class Phases:
         self._sync_deadline_us = None
         timeout_us = self.members.rebalance_timeout_us()
         if self.state is ClassicGroupState.EMPTY:
+            self._restart_old_generation()  # an earlier release may have stored one
             delay_us = 1000 * self.settings.initial_rebalance_delay_ms
             self._initial_end_us = now_us + max(timeout_us, delay_us)
             self._member_came = False
@@ -253,8 +255,14 @@ class Phases:
 
     def _next_generation(self, now_us: int) -> None:
         """End the join phase, and remove the members that did not join. Static members stay, so
-        that they can restart."""
+        that they can restart.
+
+        If the generations have run out, all members are removed, and join again under new ids.
+        """
         self._initial_end_us = self._join_deadline_us = None
+        if must_restart(self.generation + 1, is_empty=False):
+            for member in list(self.members):
+                self.remove(member)
         for member in list(self.members):
             if not member.has_joined and member.group_instance_id is None:
                 self.remove(member)
@@ -269,11 +277,17 @@ class Phases:
 
     def _become_empty(self) -> None:
         self.generation += 1
+        self._restart_old_generation()
         self.protocol = None
         self.state = ClassicGroupState.EMPTY
         # An empty generation has no members to answer. If its record is refused, the next leader
         # loads the members of the last one, and their sessions expire there.
         self._write(self._snapshot({}), lambda _now_us, _error: None)
+
+    def _restart_old_generation(self) -> None:
+        """Let a high generation start again. No member may have one of this group's generations."""
+        if must_restart(self.generation, is_empty=True):
+            self.generation = FIRST_EPOCH
 
     # CompletingRebalance
 

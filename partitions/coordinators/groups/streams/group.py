@@ -23,6 +23,7 @@ from partitions.coordinators.groups.assigned.members import (
 )
 from partitions.coordinators.groups.assigned.records import KeyKind
 from partitions.coordinators.groups.assigned.requests import JOINS, Topics
+from partitions.coordinators.groups.epochs import FIRST_EPOCH
 from partitions.coordinators.groups.rebalances import RebalanceCause
 from partitions.coordinators.groups.settings import Sharing, StreamsGroupSettings
 from partitions.coordinators.groups.streams import records
@@ -51,9 +52,7 @@ from partitions.coordinators.groups.streams.topology import Topology
 from partitions.errors import ErrorCode, KafkaError
 from raftlog.only_reads import only_reads
 
-FIRST_EPOCH = 1
-"""Members that wait for a new group's first assignment get this epoch, because epoch 0 in a
-heartbeat means joining."""
+ENDPOINTS_EPOCH_MAX = 2**31 - 1
 
 
 class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
@@ -206,7 +205,7 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
             self._delay_end_us = now_us + 1000 * self._sharing.initial_rebalance_delay_ms
         if self._delay_end_us is not None and now_us >= self._delay_end_us:
             self._delay_end_us = None
-        if not self._target_epoch:
+        if not self._target_epoch:  # members that wait for the first assignment need an epoch
             self._target_epoch = FIRST_EPOCH
             self._change(self.layout.target_epoch)
 
@@ -373,7 +372,7 @@ class Endpoints:
     """The table of which instance serves interactive queries for which partitions.
 
     Its epoch rises with each change, and a member that reports another epoch is sent the table
-    again.
+    again. It orders nothing, so it may wrap.
     """
 
     def __init__(self) -> None:
@@ -382,7 +381,7 @@ class Endpoints:
 
     def changed(self) -> None:
         """Invalidate the table: the instances, their tasks or the source topics have changed."""
-        self.epoch += 1
+        self.epoch = self.epoch % ENDPOINTS_EPOCH_MAX + 1
         self._located = None
 
     def located(

@@ -11,7 +11,7 @@ import pytest
 from partitions import wire
 from partitions.coordinators.groups.assigned import reconciliation
 from partitions.coordinators.groups.assigned.members import NOTHING, Assignment, AssignmentPosition
-from partitions.coordinators.groups.assigned.records import ConsumerKey
+from partitions.coordinators.groups.assigned.records import ConsumerKey, GroupEpoch
 from partitions.coordinators.groups.assigned.requests import (
     JOINS,
     LEAVES,
@@ -26,6 +26,7 @@ from partitions.coordinators.groups.classic.messages import (
 )
 from partitions.coordinators.groups.consumer import classic_members
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
+from partitions.coordinators.groups.epochs import EPOCH_MAX
 from partitions.coordinators.groups.settings import ConsumerGroupSettings
 from partitions.coordinators.runtime.state import StateChange
 from partitions.errors import ErrorCode, KafkaError
@@ -170,6 +171,11 @@ class World:
             self.replace_coordinator()
         return False
 
+    def age(self) -> None:
+        """Leave the group only one more epoch, before they start again."""
+        self.group._epoch = GroupEpoch(EPOCH_MAX, self.group._epoch.topics_hash)
+        self.group._change(self.group.layout.group)
+
     def replace_coordinator(self) -> None:
         self.group = ConsumerGroup("g", self.settings).restore(self.committed, self.now_us)
         for client in self.clients:
@@ -268,7 +274,9 @@ class World:
 
 def play(seed: int) -> None:
     world = World(seed)
-    for _ in range(STEPS):
+    for step in range(STEPS):
+        if seed % 3 == 0 and step == STEPS // 2 and world.group.members:
+            world.age()
         world.step()
         world.check_owners()
     world.check_end()
@@ -280,7 +288,18 @@ def test_a_history(seed: int) -> None:
     play(seed)
 
 
+def restart_without_members(group: ConsumerGroup) -> None:
+    group._target_epoch = 1
+    for member in list(group.members.values())[:-1]:
+        group._drop(member)
+
+
 MISTAKES = {
+    "fenced members lose their partitions at once": (
+        ConsumerGroup,
+        "_restart_epochs",
+        restart_without_members,
+    ),
     "members do not say what they have given up": (
         reconciliation,
         "_still_reads",

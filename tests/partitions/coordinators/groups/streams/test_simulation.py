@@ -10,8 +10,9 @@ from random import Random
 import pytest
 
 from partitions.coordinators.groups.assigned import reconciliation
-from partitions.coordinators.groups.assigned.records import ConsumerKey
+from partitions.coordinators.groups.assigned.records import ConsumerKey, GroupEpoch
 from partitions.coordinators.groups.assigned.requests import JOINS, LEAVES, LEAVES_FOR_NOW
+from partitions.coordinators.groups.epochs import EPOCH_MAX
 from partitions.coordinators.groups.settings import StreamsGroupSettings
 from partitions.coordinators.groups.streams import group as streams_group
 from partitions.coordinators.groups.streams.group import StreamsGroup
@@ -92,6 +93,11 @@ class World:
             self.commit(changes[: self.random.randint(0, len(changes))])
             self.replace_coordinator()
         return False
+
+    def age(self) -> None:
+        """Leave the group only one more epoch, before they start again."""
+        self.group._epoch = GroupEpoch(EPOCH_MAX, self.group._epoch.topics_hash)
+        self.group._change(self.group.layout.group)
 
     def replace_coordinator(self) -> None:
         self.group = StreamsGroup("g", self.settings).restore(self.committed, self.now_us)
@@ -203,7 +209,9 @@ class World:
 
 def play(seed: int) -> None:
     world = World(seed)
-    for _ in range(STEPS):
+    for step in range(STEPS):
+        if seed % 3 == 0 and step == STEPS // 2 and world.group.members:
+            world.age()
         world.step()
         world.check_owners()
     world.check_end()
