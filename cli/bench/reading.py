@@ -162,7 +162,7 @@ class BenchReader:
         for part in (part for topic in response.responses for part in topic.partitions):
             number = part.partition_index
             if part.error_code != ErrorCode.NONE:
-                error = ClientError.of(part.error_code, address=leader)
+                error = ClientError.of(part.error_code, address=leader, api=response.API_KEY)
                 errors[TopicPartition(self._topic, number)] = error
                 continue
             for header, batch in whole_batches(memoryview(part.records or b"")):

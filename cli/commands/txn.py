@@ -23,6 +23,7 @@ from partitions.client import (
     TopicPartition,
     configs,
     transactions,
+    visibility,
 )
 from partitions.client.transactions import DescribedTransaction, Hanging, OpenTransaction
 from partitions.errors import ErrorCode
@@ -105,6 +106,9 @@ def list_transactions(
     Each broker lists the ids that it coordinates. OPEN S is the age of an open transaction in
     seconds. PrepareCommit and PrepareAbort mean that the transaction is decided, but some of its
     partitions do not know it yet. Exits with 1 when a broker did not respond.
+
+    --hanging needs the permission DESCRIBE on all transactional ids, because the transaction of a
+    hidden id would seem to hang.
     """
     if hanging:
         if states:
@@ -145,6 +149,8 @@ async def _list_hanging(client: Client, longer_than_s: float | None, output: str
         start = f"--start-offset {first['start_offset']:d}"
         abort = hint("quorate txn abort", first["topic"], first["partition"], options=start)
         note(f"quorate: {abort} aborts the first of these transactions")
+    if await visibility.hidden_topics(client) != 0:
+        note("quorate: only the topics on which you have the permission DESCRIBE were searched")
     return _unsearched(client, hanging.failures)
 
 
@@ -273,7 +279,8 @@ async def _find(client: Client, names: list[str]) -> list[DescribedTransaction |
             found.append(said)
         elif any(type_of(error.code) is Denied for error in said.values()):
             text = f"you may not describe the transactional id {name!r}, nor know whether it exists"
-            found.append(Denied(f"{text} [TRANSACTIONAL_ID_AUTHORIZATION_FAILED]"))
+            advice = "that takes the permission DESCRIBE on it"
+            found.append(Denied(f"{text} [TRANSACTIONAL_ID_AUTHORIZATION_FAILED]", advice))
         elif said:
             causes = silent(addresses, said)
             reasons = ", ".join(map(str, causes))
@@ -321,8 +328,8 @@ def abort(
 
     TOPIC, PARTITION and --start-offset name a hanging transaction: one that is open in this
     partition, but that no coordinator knows. The command refuses a transaction that a coordinator
-    knows. If the producer had committed the transaction, its records in other partitions stay
-    committed.
+    knows, and so needs the permission DESCRIBE on all transactional ids. If the producer had
+    committed the transaction, its records in other partitions stay committed.
 
     --id aborts a transaction that its coordinator knows. This is rarely needed, because the
     coordinator aborts it anyway after the producer's transaction.timeout.ms. The producer is

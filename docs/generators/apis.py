@@ -6,11 +6,11 @@ import sys
 from collections.abc import Iterable
 from typing import Any
 
-from partitions.api.permissions import DELEGATION_TOKENS, PERMISSIONS, SHARE_GROUP_STATES
 from partitions.api.registry import APIS, ServedApi
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
 from partitions.wire.apikeys import OWN_SOFTWARE
+from partitions.wire.permissions import DELEGATION_TOKENS, PERMISSIONS, SHARE_GROUP_STATES
 from partitions.wire.schema import ApiRange, WireSchema, load_index, load_schema
 
 from .error_meanings import MEANINGS

@@ -1,7 +1,6 @@
 """The handlers of the Kafka APIs that this broker serves, in one package for each family of APIs.
 
     registry         the list of all APIs, with their handlers and advertised versions
-    permissions      the permissions that each API requires
     request_log      a log line for each request, with what `request_summary` picks of it
     framework        what all handlers share: contexts, authorization, forwarding, timeouts
     data             Produce, Fetch, ListOffsets and the other APIs for a partition's records

@@ -57,6 +57,7 @@ from partitions.api.data.services import DataServices
 from partitions.api.discovery import (
     api_versions,
     describe_cluster,
+    describe_coordinators,
     describe_topic_partitions,
     find_coordinator,
     metadata,
@@ -167,6 +168,7 @@ DISCOVERY: list[ServedApi[DiscoveryServices]] = [
     _api(ApiKey.METADATA, 0, 13, metadata.handle, metadata.refuse),
     _api(ApiKey.FIND_COORDINATOR, 0, 6, find_coordinator.handle, find_coordinator.refuse),
     _api(ApiKey.DESCRIBE_CLUSTER, 0, 2, describe_cluster.handle),
+    _api(ApiKey.DESCRIBE_COORDINATORS, 0, 0, describe_coordinators.handle),
     _api(
         ApiKey.DESCRIBE_TOPIC_PARTITIONS,
         0,

@@ -22,7 +22,8 @@ Modules:
 - Connections are in `network`, `dialing`, `socket_base`, `sockets`, `trio_sockets` and `security`.
 - Operations are in `acls`, `cluster`, `compaction`, `configs`, `delays`, `groups`, `imports`,
   `offsets`, `pending_operations`, `records`, `tiering`, `topics`, `transactions` and `users`.
-- `coordinators` tells whether a list of groups or transactional ids can be complete.
+- `coordinators` tells whether a list of groups or transactional ids can be complete, and
+  `visibility` whether ACLs hide something from a list.
 """
 
 from __future__ import annotations

@@ -127,7 +127,8 @@ class Client:
             address, response = await self._send(to, request, version, timeout_s, wait_s)
             for code in wire.error_finder(request.API_KEY)(response):
                 if code not in accept or (accept is ALL_ERRORS and code in self.retry.codes):
-                    error = ClientError.of(code, message_of(response, code), address)
+                    message = message_of(response, code)
+                    error = ClientError.of(code, message, address, api=request.API_KEY)
                     error.unknown = error.code in UNDECIDED and request.API_KEY not in READS
                     raise error
             return response

@@ -10,7 +10,8 @@ from typing import Final
 
 from partitions import wire
 from partitions.client.client import Client
-from partitions.client.errors import ClientError
+from partitions.client.errors import ClientError, unless_lacking
+from partitions.client.routing import ANY
 from partitions.errors import ErrorCode
 
 NO_LEADER: Final = -1
@@ -19,10 +20,20 @@ _ATTEMPTS: Final = 6
 _PAUSE_S: Final = 0.2
 
 
-def leaders(metadata: wire.metadata.MetadataResponse, topic: str) -> list[int]:
-    """Return the leader of each partition, or nothing if the topic is missing or hidden."""
-    found = [each for each in metadata.topics if each.name == topic]
-    return [partition.leader_id for each in found for partition in each.partitions]
+async def leaders(
+    client: Client, metadata: wire.metadata.MetadataResponse, topic: str, *, guesses: bool = True
+) -> list[int] | None:
+    """Return the leader of each partition of a coordinators' topic, which may not exist yet.
+
+    If `metadata` lacks the topic, it may be hidden from the user, so a broker is asked. The result
+    is None if that cannot tell: it is Kafka, or an earlier release. Without `guesses`, a leader
+    without an epoch counts as none.
+    """
+    if found := [part for x in metadata.topics if x.name == topic for part in x.partitions]:
+        return [x.leader_id if guesses or x.leader_epoch >= 0 else NO_LEADER for x in found]
+    request = wire.describe_coordinators.DescribeCoordinatorsRequest(topic=topic)
+    response = await unless_lacking(client.request(ANY, request))
+    return None if response is None else list(response.leaders)
 
 
 async def wait_for_leaders(client: Client, topic: str) -> dict[int, ClientError]:
@@ -36,7 +47,7 @@ async def wait_for_leaders(client: Client, topic: str) -> dict[int, ClientError]
         if attempt:
             await client.network.sleep(_PAUSE_S)
         try:
-            errors = leaderless(await client.metadata(), topic)
+            errors = leaderless(await leaders(client, await client.metadata(), topic) or [], topic)
         except ClientError as error:
             return {NO_LEADER: error}
         if not errors:
@@ -50,9 +61,8 @@ async def may_exist(client: Client, topic: str) -> bool:
     return any(each.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION for each in found)
 
 
-def leaderless(metadata: wire.metadata.MetadataResponse, topic: str) -> dict[int, ClientError]:
-    """Return an error under the key `NO_LEADER` if a partition of `topic` has no leader."""
-    nodes = leaders(metadata, topic)
+def leaderless(nodes: list[int], topic: str) -> dict[int, ClientError]:
+    """Return an error under the key `NO_LEADER` if that is among `nodes`, the topic's leaders."""
     if NO_LEADER not in nodes:
         return {}
     text = f"{topic} has no leader for {nodes.count(NO_LEADER)} of {len(nodes)} partitions"

@@ -28,6 +28,12 @@ UNDECIDED: Final = frozenset(
 )
 """After these error codes, a write may still take effect. That includes NOT_LEADER_OR_FOLLOWER,
 which a broker also returns when it has lost the leadership with the write already in its log."""
+_DENIED_ON: Final[Mapping[int, str]] = {
+    code: code.name.removesuffix("_AUTHORIZATION_FAILED")
+    for code in ErrorCode
+    if code.name.endswith("_AUTHORIZATION_FAILED")
+}
+"""The type of resource that each error code of a denial is about."""
 WHY_CLOSED_AT_ONCE: Final = (
     "a broker closes connections at once while its disk hangs, or at its limit of connections"
 )
@@ -81,10 +87,20 @@ class ClientError(Exception):
 
     @classmethod
     def of(
-        cls, code: int, message: str | None = None, address: Address | None = None
+        cls,
+        code: int,
+        message: str | None = None,
+        address: Address | None = None,
+        *,
+        api: wire.ApiKey | None = None,
     ) -> ClientError:
         """Build the error for a response's error code. An unknown code becomes
-        UNKNOWN_SERVER_ERROR."""
+        UNKNOWN_SERVER_ERROR.
+
+        Many responses have no message. With `api`, a denial still names the missing permission.
+        """
+        if api is not None and not message:
+            message = missing_permission(api, code)
         try:
             known = ErrorCode(code)
         except ValueError:
@@ -121,6 +137,18 @@ class ClientError(Exception):
             unknown=any(each.unknown for each in causes),
             causes=tuple(causes),
         )
+
+
+def missing_permission(api: wire.ApiKey, code: int) -> str | None:
+    """Word a denial of this API as brokers do, or return None if `code` is not a denial."""
+    if (resource := _DENIED_ON.get(code)) is None:
+        return None
+    from partitions.wire.permissions import PERMISSIONS  # Most commands never need it.
+
+    for operation, kind in PERMISSIONS.get(api, ()):
+        if kind.name == resource:
+            return f"{operation.name} on this {resource.lower()} is not allowed"
+    return None
 
 
 def results(found: Mapping[K, T | ClientError]) -> dict[K, T]:

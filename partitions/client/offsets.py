@@ -75,7 +75,7 @@ async def list_offsets(
         response = await client.send(leader, request, version=versions)
         return {
             TopicPartition(topic.name, part.partition_index): (
-                ClientError.of(part.error_code, address=leader)
+                ClientError.of(part.error_code, address=leader, api=request.API_KEY)
                 if part.error_code
                 else Offset(part.offset, part.timestamp)
             )
@@ -182,7 +182,7 @@ def _of_group(
 ) -> dict[TopicPartition, CommittedPosition] | ClientError:
     parts = [(topic.name, part) for topic in group.topics for part in topic.partitions]
     if code := group.error_code or next((x.error_code for _, x in parts if x.error_code), 0):
-        return ClientError.of(code, address=coordinator)
+        return ClientError.of(code, address=coordinator, api=wire.ApiKey.OFFSET_FETCH)
     return {
         TopicPartition(name, part.partition_index): CommittedPosition(
             part.committed_offset, part.metadata

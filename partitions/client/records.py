@@ -97,7 +97,7 @@ async def fetch(
             parts[0].error_code if parts else ErrorCode.THROTTLING_QUOTA_EXCEEDED
         )
         if code:
-            raise ClientError.of(code)
+            raise ClientError.of(code, api=request.API_KEY)
         return parts[0]
 
     return await client.retrying(attempt)

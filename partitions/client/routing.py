@@ -141,6 +141,8 @@ def why_no_leader(
     topic = next((each for each in metadata.topics if each.name == name), None)
     if topic is None or topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
         return ClientError.of(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"no such topic: {name}")
+    if topic.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+        return ClientError.of(topic.error_code, f"DESCRIBE on the topic {name} is not allowed")
     if topic.error_code:
         return ClientError.of(topic.error_code, f"topic {name} cannot be looked up")
     if not 0 <= partition < len(topic.partitions):

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 from partitions import wire
 from partitions.client.client import Client
-from partitions.client.errors import UNDECIDED, ClientError
+from partitions.client.errors import UNDECIDED, ClientError, missing_permission
 from partitions.client.routing import CONTROLLER, TopicPartition, by_topic
 from partitions.errors import ErrorCode
 from raftlog.addresses import Address
@@ -172,7 +172,9 @@ async def trim(
         )
         return {
             TopicPartition(topic.name, part.partition_index): (
-                _write_error(part.error_code, None, leader)
+                _write_error(
+                    part.error_code, missing_permission(request.API_KEY, part.error_code), leader
+                )
                 if part.error_code
                 else part.low_watermark
             )

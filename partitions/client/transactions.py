@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from partitions import wire
-from partitions.client import coordinators
+from partitions.client import coordinators, visibility
 from partitions.client.client import Client
 from partitions.client.errors import ClientError, results
 from partitions.client.routing import LeaderDestination, NodeDestination, TopicPartition, by_topic
@@ -179,7 +179,7 @@ async def _described(
         request = wire.describe_transactions.DescribeTransactionsRequest(transactional_ids=some)
         for each in (await client.send(to, request)).transaction_states:
             found[each.transactional_id] = (
-                ClientError.of(each.error_code, address=to)
+                ClientError.of(each.error_code, address=to, api=request.API_KEY)
                 if each.error_code
                 else _transaction(each, node)
             )
@@ -268,24 +268,29 @@ async def find_hanging(
 
     A coordinator writes a transaction's markers before it forgets the partitions. So the partitions
     are asked before the coordinators, and once more afterwards: a transaction that was open both
-    times, and unknown in between, hangs. If a coordinator does not respond, this raises
-    ClientError.
+    times, and unknown in between, hangs.
+
+    Raises ClientError if a coordinator does not respond, or if transactional ids may be hidden from
+    the user: the transaction of a hidden id would seem to hang.
     """
+    hides_ids = await visibility.hides_transactional_ids(client)
+    if hides_ids:
+        raise _denied(
+            ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "DESCRIBE on all transactional ids"
+        )
     metadata = await client.metadata(None if partitions is None else [_TOPIC])
-    parts = {
-        TopicPartition(topic.name or "", part.partition_index): part
+    parts = [
+        TopicPartition(topic.name or "", part.partition_index)
         for topic in metadata.topics
         for part in topic.partitions
-    }
+    ]
     found, failures = await open_transactions(client, parts if partitions is None else partitions)
     if not found:
         return Hanging([], [], [], failures)
-    # A leader without an epoch is only a guess.
-    nodes = {
-        part.leader_id if part.leader_epoch >= 0 else -1
-        for partition, part in parts.items()
-        if partition.topic == _TOPIC
-    }
+    leaders = await coordinators.leaders(client, metadata, _TOPIC, guesses=False)
+    if leaders is None and await coordinators.may_exist(client, _TOPIC):
+        raise _denied(ErrorCode.TOPIC_AUTHORIZATION_FAILED, f"DESCRIBE on the topic {_TOPIC}")
+    nodes = set(leaders or ())
     brokers = {each.node_id: Address(each.host, each.port) for each in metadata.brokers}
     if not nodes <= brokers.keys():
         raise _unsure(f"a partition of {_TOPIC} has no leader")
@@ -295,6 +300,12 @@ async def find_hanging(
     again, more = await open_transactions(client, {each.partition for each in lost})
     still = {(each.partition, each.start_offset, each.producer_id) for each in again}
     lost = [each for each in lost if (each.partition, each.start_offset, each.producer_id) in still]
+    if lost and hides_ids is None:
+        raise _denied(
+            ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
+            "DESCRIBE on the cluster, to check in the ACLs that you have DESCRIBE on all "
+            "transactional ids",
+        )
     return Hanging(lost, coordinated, sorted(nodes), failures | more)
 
 
@@ -314,6 +325,11 @@ async def _coordinated(
         return [each for some in results(await client.gather(asked)).values() for each in some]
     except ClientError as error:
         raise _unsure(str(error)) from error
+
+
+def _denied(code: ErrorCode, permission: str) -> ClientError:
+    text = f"to tell a hanging transaction from a live one, you need the permission {permission}"
+    return ClientError.of(code, text)
 
 
 def _unsure(reason: str) -> ClientError:

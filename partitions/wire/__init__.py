@@ -5,8 +5,8 @@
 - `decoding` and `encoding` compile one flat function each way, when an API and version is first
   used. `source` and `varints` help them.
 - `frames` decodes requests and encodes responses, and `client` does the reverse for a client.
-- `apikeys` lists the APIs, `errorcodes` finds the error codes in a response, and `errors` has the
-  exceptions.
+- `apikeys` lists the APIs, and `permissions` what each requires. `errorcodes` finds the error codes
+  in a response, and `errors` has the exceptions.
 
 Input is treated as hostile. Any error in a frame raises MalformedFrame and nothing else. Every
 length is checked against the bytes that remain before anything is allocated for it, and a request

@@ -131,6 +131,7 @@ class ApiKey(IntEnum):
     LIST_CLIENTS = 21100
     DESCRIBE_GROUP_ACTIVITY = 21101
     END_DRAIN_WAIT = 21110
+    DESCRIBE_COORDINATORS = 21120
 
     @property
     def is_own(self) -> bool:

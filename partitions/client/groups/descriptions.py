@@ -102,8 +102,8 @@ async def list_all_groups(
         metadata = await client.metadata()
     addresses = {each.node_id: Address(each.host, each.port) for each in metadata.brokers}
     found, failures = await _ask_brokers(client, addresses)
-    leaders = coordinators.leaders(metadata, _TOPIC)
-    for node, error in (failures | coordinators.leaderless(metadata, _TOPIC)).items():
+    leaders = await coordinators.leaders(client, metadata, _TOPIC) or []
+    for node, error in (failures | coordinators.leaderless(leaders, _TOPIC)).items():
         if node in leaders or (not leaders and await coordinators.may_exist(client, _TOPIC)):
             raise error
     return found
@@ -314,7 +314,8 @@ async def delete(client: Client, names: Iterable[str]) -> dict[str, ClientError 
             if not code or (code == ErrorCode.GROUP_ID_NOT_FOUND and name in maybe_deleted):
                 found[name] = None
             else:
-                found[name] = refusal = ClientError.of(code, each.error_message, coordinator)
+                refusal = ClientError.of(code, each.error_message, coordinator, api=request.API_KEY)
+                found[name] = refusal
                 refusal.unknown = name in maybe_deleted
         return found
 

@@ -146,7 +146,7 @@ async def delete_offsets(
         CoordinatorDestination(group), request, accept=ALL_ERRORS, idempotent=True
     )
     if response.error_code:
-        raise ClientError.of(response.error_code)
+        raise ClientError.of(response.error_code, api=request.API_KEY)
     return {
         TopicPartition(topic.name, part.partition_index): part.error_code
         for topic in response.topics

@@ -238,7 +238,8 @@ class ClusterSource:
                     topic.topic or names[topic.topic_id], part.partition_index
                 )
                 code = part.error_code
-                found[partition] = ClientError.of(code, address=leader) if code else part
+                error = ClientError.of(code, address=leader, api=request.API_KEY) if code else None
+                found[partition] = error or part
         return found
 
     async def _result(

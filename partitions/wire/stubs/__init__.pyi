@@ -42,6 +42,7 @@ from . import describe_cluster as describe_cluster
 from . import describe_committed_sequence as describe_committed_sequence
 from . import describe_compaction as describe_compaction
 from . import describe_configs as describe_configs
+from . import describe_coordinators as describe_coordinators
 from . import describe_delays as describe_delays
 from . import describe_delegation_token as describe_delegation_token
 from . import describe_group_activity as describe_group_activity

@@ -8,10 +8,10 @@ from typing import Any
 from metadata.quorum.description import QuorumView
 from metadata.settings.kinds import FILLING
 from partitions.api import APIS, BY_KEY, ControllerReply, ItemOutcome, ProducerIdReply, QuorumReply
-from partitions.api.permissions import DELEGATION_TOKENS, SHARE_GROUP_STATES
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import AppendOutcome, EpochEnd, TrimOutcome
 from partitions.security import ANONYMOUS, AclAuthorizer
+from partitions.wire.permissions import DELEGATION_TOKENS, SHARE_GROUP_STATES
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.api.groupkit import (
     MEMBER,
@@ -133,6 +133,7 @@ def _own_requests(m: Any) -> dict[int, Any]:
         21010: lambda: m.CancelDelayedRequest(topic="t", offsets=[1]),
         21011: lambda: m.DescribeHealthRequest(),  # noqa: PLW0108
         21110: lambda: m.EndDrainWaitRequest(),  # noqa: PLW0108
+        21120: lambda: m.DescribeCoordinatorsRequest(topic="__consumer_offsets"),
         21101: lambda: m.DescribeGroupActivityRequest(group_id="g"),
         21100: lambda: m.ListClientsRequest(),  # noqa: PLW0108
         21007: lambda: m.ExportScramCredentialsRequest(),  # noqa: PLW0108

@@ -15,14 +15,14 @@ from partitions.api import (
     ServedApi,
 )
 from partitions.api.framework.authorization import REFUSALS
-from partitions.api.permissions import (
+from partitions.errors import ErrorCode, KafkaError
+from partitions.security import AllowAll, Caller, Operation, Resource, ResourceKind
+from partitions.wire.permissions import (
     DELEGATION_TOKENS,
     PERMISSIONS,
     SHARE_GROUP_STATES,
     NeededPermission,
 )
-from partitions.errors import ErrorCode, KafkaError
-from partitions.security import AllowAll, Caller, Operation, Resource, ResourceKind
 from raftlog.boundary import watching
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import AllowNothing
@@ -136,7 +136,7 @@ OWN = dict.fromkeys(range(21000, 21012), (0, 0))
 OWN[21080] = (0, 0)
 OWN |= dict.fromkeys(range(21030, 21035), (0, 0))
 OWN |= dict.fromkeys((21011, 21100, 21101), (0, 1))
-OWN |= dict.fromkeys((21060, 21061, 21090, 21091, 21110), (0, 0))
+OWN |= dict.fromkeys((21060, 21061, 21090, 21091, 21110, 21120), (0, 0))
 
 
 @pytest.mark.parametrize("name", ["quorate-admin", "quorate", "librdkafka"])
@@ -241,7 +241,7 @@ def test_who_has_no_permissions_is_told_nothing(api: ServedApi) -> None:
     assert not any(replica.trims for replica in services.replicas.values())
 
 
-TELLS_NOTHING = {16, 17, 18, 36, 60, 66, *DELEGATION_TOKENS}
+TELLS_NOTHING = {16, 17, 18, 36, 60, 66, 21120, *DELEGATION_TOKENS}
 """What they answer to nobody: versions, the brokers, authentication; no groups, transactions or
 tokens."""
 

@@ -1,14 +1,14 @@
 """Lists the permissions that each API requires, as in Kafka. The handlers check them for each
-resource."""
+resource, and the client names them when a response is denied without a message."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Final
 
-from partitions.security import Operation as Op
-from partitions.security import ResourceKind as Kind
-from partitions.wire import ApiKey
+from metadata.cluster.acls import AclOperation as Op
+from metadata.cluster.acls import AclResourceType as Kind
+from partitions.wire.apikeys import ApiKey
 
 NeededPermission = tuple[Op, Kind]
 
@@ -107,6 +107,7 @@ PERMISSIONS: Final[Mapping[ApiKey, tuple[NeededPermission, ...]]] = {
     ApiKey.ALTER_CLIENT_QUOTAS: ((Op.ALTER_CONFIGS, Kind.CLUSTER),),
     ApiKey.DESCRIBE_QUORUM: ((Op.DESCRIBE, Kind.CLUSTER),),
     ApiKey.DESCRIBE_CLUSTER: (),
+    ApiKey.DESCRIBE_COORDINATORS: (),
     ApiKey.ADD_RAFT_VOTER: ((Op.ALTER, Kind.CLUSTER),),
     ApiKey.REMOVE_RAFT_VOTER: ((Op.ALTER, Kind.CLUSTER),),
     ApiKey.UPDATE_FEATURES: ((Op.ALTER, Kind.CLUSTER),),

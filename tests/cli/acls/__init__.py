@@ -1,0 +1,1 @@
+"""Commands as users who have few permissions."""
