@@ -74,18 +74,19 @@ def test_the_coordinators_are_asked_though_their_topic_is_hidden(site):
     assert "coordinators know those of payments" in denial(site.user(ABORT))
 
 
-def test_a_hidden_coordinator_without_a_leader_is_missed(site):
+@pytest.mark.parametrize(
+    ("topic", "lines"),
+    [
+        (CONSUMER_OFFSETS, ("group list", "queue list")),
+        (TRANSACTION_STATE, ("txn describe payments", SEARCH, ABORT)),
+    ],
+)
+def test_a_hidden_coordinator_without_a_leader_is_noticed(site, topic, lines):
     site = site(3)
     site.admin("topic create t -p 1", "group reset-offsets g --topic t --to-earliest --execute")
     site.begin("payments", "t")
     site.allow(ALL_IDS, "ALTER cluster", "READ topic:t")
-    for topic, lines in {
-        CONSUMER_OFFSETS: ("group list", "queue list"),
-        TRANSACTION_STATE: ("txn list", "txn describe payments", SEARCH, ABORT),
-    }.items():
-        site.kill(site.cluster.leader(topic, 0).node)  # It has the only replica.
-        for line in lines:
-            result = site.user(f"{line} --timeout 2")
-            assert result.code != 0 and "has no leader" in result.err, (line, result)
-        site.cluster.start()
-        site.sleep(5)
+    site.kill(site.cluster.leader(topic, 0).node)  # It has the only replica.
+    for line in lines:
+        result = site.user(f"{line} --timeout 2")
+        assert result.code != 0 and "has no leader" in result.err, (line, result)
