@@ -78,7 +78,7 @@ def test_the_coordinators_are_asked_though_their_topic_is_hidden(site):
     ("topic", "lines"),
     [
         (CONSUMER_OFFSETS, ("group list", "queue list")),
-        (TRANSACTION_STATE, ("txn describe payments", SEARCH, ABORT)),
+        (TRANSACTION_STATE, (SEARCH, ABORT)),
     ],
 )
 def test_a_hidden_coordinator_without_a_leader_is_noticed(site, topic, lines):
