@@ -25,23 +25,32 @@ def on_termination(callback: Callable[[str], None]) -> Iterator[None]:
         yield
 
 
+class _SharedHandler:
+    """Stands in for the program's own handler of a signal, for all blocks that overlap."""
+
+    def __init__(self, own: Callable[[int, FrameType | None], object]) -> None:
+        self.own = own
+        self.callbacks: list[Callable[[str], None]] = []
+
+    def __call__(self, number: int, frame: FrameType | None) -> None:
+        self.own(number, frame)
+        for callback in list(self.callbacks):
+            callback(signal.Signals(number).name)
+
+
 @contextmanager
 def _following(number: signal.Signals, callback: Callable[[str], None]) -> Iterator[None]:
-    own = signal.getsignal(number)
-    if not callable(own) or own is signal.default_int_handler:
+    found = signal.getsignal(number)
+    if not callable(found) or found is signal.default_int_handler:
         yield
         return
-    waiting = True
-
-    def handle(received: int, frame: FrameType | None) -> None:
-        own(received, frame)
-        if waiting:
-            callback(number.name)
-
-    signal.signal(number, handle)
+    handler = found if isinstance(found, _SharedHandler) else _SharedHandler(found)
+    handler.callbacks.append(callback)
     try:
+        signal.signal(number, handler)
         yield
     finally:
-        waiting = False
-        if signal.getsignal(number) is handle:  # else it was replaced, and may be called from there
-            signal.signal(number, own)
+        handler.callbacks.remove(callback)
+        # If the program has replaced the handler meanwhile, its new one stays.
+        if not handler.callbacks and signal.getsignal(number) is handler:
+            signal.signal(number, handler.own)
