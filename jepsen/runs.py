@@ -217,12 +217,14 @@ def make(options: RunOptions, directory: Path, watch: Watch) -> Verdict:
     # unfinished.
     write_results(directory, options, None)
     users = SYSTEMS[options.system], WORKLOADS[options.workload]
+    unhealed: list[str] = []
     try:
         with explained(users, directory), _links(options) as links:
             options = options._replace(links=links.kind)
-            observed = _run(options, directory, links, watch)
+            observed = _run(options, directory, links, watch, unhealed)
     except BaseException as error:
-        write_results(directory, options, None, str(error) or type(error).__name__)
+        reason = str(error) or type(error).__name__
+        write_results(directory, options, None, "; ".join([reason, *unhealed]))
         raise
     return _conclude(options, directory, observed)
 
@@ -327,8 +329,13 @@ def injectable(
     return replace(plan, faults=[name for name in plan.faults if name not in left_out]), left_out
 
 
-def _run(options: RunOptions, directory: Path, links: Links, watch: Watch) -> _Observed:
-    """Start the system, run the workload, and stop the system."""
+def _run(
+    options: RunOptions, directory: Path, links: Links, watch: Watch, unhealed: list[str]
+) -> _Observed:
+    """Start the system, run the workload, and stop the system.
+
+    However that ends, `unhealed` gets a sentence for each fault that may still be in force.
+    """
     workload = WORKLOADS[options.workload]()
     adapter = adapter_of(options.system, options.system_options)
     create = partial(adapter, directory, links, range(1, options.nodes + 1))
@@ -354,7 +361,7 @@ def _run(options: RunOptions, directory: Path, links: Links, watch: Watch) -> _O
         return {True: 0, False: 1, None: 2}[valid]
 
     try:
-        observed = _observe(options.plan, system, workload, calls, directory, watch)
+        observed = _observe(options.plan, system, workload, calls, directory, watch, unhealed)
     except KeyboardInterrupt:
         is_interrupted = True
         raise
@@ -365,7 +372,7 @@ def _run(options: RunOptions, directory: Path, links: Links, watch: Watch) -> _O
     if stop_failure:
         observed.figures[STOP_FAILED] = stop_failure
     if left_behind:
-        observed.figures[LEFT_BEHIND] = left_behind
+        observed.figures[LEFT_BEHIND] = unhealed + left_behind
     return observed
 
 
@@ -376,6 +383,7 @@ def _observe(
     calls: AdapterCalls,
     directory: Path,
     watch: Watch,
+    unhealed: list[str],
 ) -> _Observed:
     """Start the system, and run the workload. If the adapter hangs during the faults, the history
     ends there: it can still show anomalies, but is not valid."""
@@ -391,9 +399,13 @@ def _observe(
             untested.append(f"{error} (--start-timeout gives it more)")
         else:
             run.record(INFO, NEMESIS, (RUN, "done"))
+        finally:  # before `stop`, which may have to end the process
+            unhealed += run.unhealed()
+            for sentence in unhealed:
+                log.warning("%s", sentence)
     if isinstance(system, KafkaCompatible):  # A failed restart fails the run, unlike a failed stop.
         system.await_starts()
-    seen = run.figures()
+    seen = run.figures() | ({LEFT_BEHIND: unhealed} if unhealed else {})
     # An aborted run has left out faults, so the advice on those would mislead.
     untested = untested or seen.get(inconclusive.UNTESTED, [])
     # An adapter that refuses partitions has not put its network in the suite's hands.

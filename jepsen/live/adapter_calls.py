@@ -51,49 +51,66 @@ class AdapterCalls:
         # Built-in adapters limit each command of a node themselves, with a more precise error.
         commands_s = 2 * RUN_S * len(system.nodes) if is_built_in(system) else 0
         self.start_s = commands_s + start_limit_s(timeout_s)
-        self.step_s = commands_s + BASE_S + STEP_TIMEOUTS * timeout_s
+        self.step_s = self._heal_s = commands_s + BASE_S + STEP_TIMEOUTS * timeout_s
         self._stop_s = commands_s + BASE_S + timeout_s
         self._is_patient = is_built_in(system)
-        self._waiting: set[trio.CancelScope] = set()
+        self._waiting: dict[trio.CancelScope, bool] = {}
+        """The scope of each call that is under way, and whether that call heals."""
 
-    async def step(self, what: str, call: Callable[..., T], *arguments: Any) -> T:
+    async def step(
+        self, what: str, call: Callable[..., T], *arguments: Any, heals: bool = False
+    ) -> T:
         """Make a call in a thread. A cancellation waits for it, so that no heal overlaps it."""
         await trio.lowlevel.checkpoint_if_cancelled()
-        seconds = self.step_s
-        with trio.move_on_after(seconds) as scope:
+        with trio.move_on_after(self._limit_s(heals)) as scope:
             scope.shield = True
-            self._waiting.add(scope)
+            self._waiting[scope] = heals
             try:
                 return await trio.to_thread.run_sync(call, *arguments, abandon_on_cancel=True)
             finally:
-                self._waiting.remove(scope)
-        self.hurry()
-        raise Overdue(what, seconds)
+                del self._waiting[scope]
+        overdue = Overdue(what, self._limit_s(heals))
+        self.hurry(even_heals=heals)
+        raise overdue
 
-    def hurry(self) -> None:
+    def _limit_s(self, heals: bool) -> float:
+        return self._heal_s if heals else self.step_s
+
+    def hurry(self, *, even_heals: bool = False) -> None:
         """Leave the current and later calls only a short time, because the run is being aborted.
 
-        A built-in adapter ignores the first request: it may be healing a user's running cluster.
+        Heals usually keep their time, since a fault may outlive the run. A built-in adapter ignores
+        the first request altogether: it may be working on a user's running cluster.
         """
         if self._is_patient:
             self._is_patient = False
             return
         self.step_s = min(self.step_s, deadlines.GRACE_S)
         self._stop_s = min(self._stop_s, STOP_S + deadlines.GRACE_S / 2)
-        for scope in self._waiting:
-            scope.deadline = min(scope.deadline, trio.current_time() + self.step_s)
+        if even_heals:
+            self._heal_s = self.step_s
+        for scope, heals in self._waiting.items():
+            scope.deadline = min(scope.deadline, trio.current_time() + self._limit_s(heals))
 
     @contextmanager
-    def hurrying_at_ctrl_c(self) -> Iterator[None]:
-        """Add `hurry` to trio's handler of Ctrl-C, whose exception reaches no shielded task."""
+    def hurrying_at_ctrl_c(self, on_first: Callable[[], None]) -> Iterator[None]:
+        """Add `hurry` to trio's handler of Ctrl-C, whose exception reaches no shielded task.
+
+        The first Ctrl-C also calls `on_first`. Only a second one shortens a heal.
+        """
         handler = signal.getsignal(signal.SIGINT)
         if threading.current_thread() is not threading.main_thread() or not callable(handler):
             yield
             return
         token = trio.lowlevel.current_trio_token()
+        is_repeated = False
 
         def handle(number: int, frame: Any) -> None:
-            token.run_sync_soon(self.hurry)
+            nonlocal is_repeated
+            token.run_sync_soon(partial(self.hurry, even_heals=is_repeated))
+            if not is_repeated:
+                token.run_sync_soon(on_first)
+            is_repeated = True
             handler(number, frame)
 
         signal.signal(signal.SIGINT, handle)

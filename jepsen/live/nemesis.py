@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from functools import partial
 from random import Random
-from typing import Any, Protocol, cast
+from typing import Any, Protocol, TypeVar, cast
 
 import trio
 
+from jepsen.deadlines import Overdue
 from jepsen.faults import new_fault
 from jepsen.faults.evidence import Evidence, despite_writes
 from jepsen.faults.schedule import FaultSet
 from jepsen.faults.words import described
 from jepsen.histories.operation import HEAL
-from jepsen.live.adapter_calls import AdapterCalls
+from jepsen.live.adapter_calls import AdapterCalls, failure
 from jepsen.live.leaders import (
     ASK_DURING_FAULT_S,
     ASK_S,
@@ -22,6 +24,8 @@ from jepsen.live.leaders import (
     WithKnownLeader,
 )
 from jepsen.systems.system import System
+
+T = TypeVar("T")
 
 
 class FaultWitness(Protocol):
@@ -63,6 +67,9 @@ class LiveNemesis:
         - `witness` is told whether each fault had an effect. Without one, effects are not checked.
         """
         self.in_force: list[str] = []
+        self._doubts: dict[str, str] = {}
+        """Why each of these faults may outlast the heal. A later heal that succeeds proves nothing,
+        because a fault forgets its targets when it is asked to end."""
         self._system = cast("System", GuardedSystem(system, ASK_DURING_FAULT_S))
         self._ask_for_leader = (leaders.guarded if leaders else GuardedSystem(system, ASK_S)).leader
         self._step = (calls or AdapterCalls(system)).step
@@ -93,6 +100,23 @@ class LiveNemesis:
         finally:
             await self._heal()
 
+    def unhealed(self) -> list[str]:
+        """Return a sentence for each fault that may still be in force, once `run` has ended."""
+        reasons = dict.fromkeys(self.in_force, "its heal was interrupted") | self._doubts
+        return [f"a fault may still be in force: {fault} ({why})" for fault, why in reasons.items()]
+
+    def _doubt(self, faults: Iterable[str], reason: str) -> None:
+        for fault in faults:
+            self._doubts.setdefault(fault, reason)
+
+    async def _inject(self, name: str, call: Callable[[System], T], system: System) -> T:
+        """Begin or change a fault. A call that is abandoned may still act after the heal."""
+        try:
+            return await self._step(f"call for the fault {name}", call, system)
+        except Overdue as error:
+            self._doubt([name.partition(":")[0]], str(error))
+            raise
+
     async def _rest(self, seconds: float) -> None:
         until = trio.current_time() + seconds
         if self._leaders is not None:
@@ -111,7 +135,7 @@ class LiveNemesis:
                 self._note(kind, None, None)
                 fault = self._faults[name]
                 system = WithKnownLeader(self._system, leader)
-                whom = await self._step(f"call for the fault {name}", fault.begin, system)
+                whom = await self._inject(name, fault.begin, system)
                 if leader in fault.halted():
                     leader = None
                 self._note(kind, whom, None)
@@ -142,7 +166,7 @@ class LiveNemesis:
         fault = self._faults[name]
         while True:
             await trio.sleep(fault.changes_s)
-            await self._step(f"call for the fault {name}", fault.change, self._system)
+            await self._inject(name, fault.change, self._system)
 
     async def _heal(self) -> None:
         if not self.in_force:
@@ -168,12 +192,28 @@ class LiveNemesis:
                 self._witness.saw(name, whom, began_ns, evidence)
 
     async def _end_faults(self) -> None:
-        self._note(HEAL, None, await self._ended())
-        for name, fault in self._faults.items():
-            await self._step(f"call to end {name}", fault.end, self._system)
-        await self._step("heal()", self._system.heal)
-        self.in_force.clear()
+        try:
+            self._note(HEAL, None, await self._ended())
+        finally:
+            await self._undo()
         self._note(HEAL, "done", None)
+
+    async def _undo(self) -> None:
+        """End every fault, and heal the nodes, even if a step fails. Raise the first failure."""
+        steps: dict[str, Callable[[], object]] = {
+            f"call to end {name}": partial(fault.end, self._system)
+            for name, fault in self._faults.items()
+        }
+        errors = []
+        for what, call in (steps | {"heal()": self._system.heal}).items():
+            try:
+                await self._step(what, call, heals=True)
+            except Exception as error:
+                errors.append(error)
+                self._doubt(self.in_force, failure(what, error))
+        if errors:
+            raise errors[0]
+        self.in_force.clear()
 
     async def _ended(self) -> list[tuple[int, str]] | None:
         return await self._step("ended()", self._system.ended) or None

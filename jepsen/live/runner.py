@@ -140,6 +140,8 @@ class LiveRun(RunContext):
         effect."""
         self.client_nodes: list[int] = []
         """The node that each client process used, indexed by the process number."""
+        self.unhealed: Callable[[], list[str]] = list
+        """Names the faults that may still be in force when the run has ended."""
         self._missing = dict.fromkeys(
             name for name in plan.faults if plan.are_named or name in DEFAULT_FAULTS
         )
@@ -177,7 +179,7 @@ class LiveRun(RunContext):
         `watch`."""
         try:
             trio.run(self._watched, watch)
-        except BaseExceptionGroup as error:  # `LiveNemesis` has healed all faults
+        except BaseExceptionGroup as error:  # `unhealed` tells of a heal that has failed
             if error.subgroup(KeyboardInterrupt) is not None:
                 raise KeyboardInterrupt from None
             reason: BaseException | None = error.subgroup(Unsuitable)  # a lost machine, say
@@ -195,7 +197,7 @@ class LiveRun(RunContext):
                 await self.run()
             nursery.cancel_scope.cancel()
 
-        with self._calls.hurrying_at_ctrl_c():
+        with self._calls.hurrying_at_ctrl_c(self._announce_heal):
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._show, watch)
                 if self._directory is not None:
@@ -203,6 +205,11 @@ class LiveRun(RunContext):
                 nursery.start_soon(run)
         if self._enough.cancelled_caught:
             watch(self.progress)  # shows the anomaly
+
+    def _announce_heal(self) -> None:
+        if faults := "; ".join(self.progress.faults):
+            grace_s = deadlines.GRACE_S
+            log.warning("healing first: %s. Another Ctrl-C leaves each step %g s", faults, grace_s)
 
     async def _show(self, watch: Watch) -> None:
         while True:
@@ -308,7 +315,7 @@ class LiveRun(RunContext):
             watch,
             self._calls,
         )
-        self.progress.faults = nemesis.in_force
+        self.progress.faults, self.unhealed = nemesis.in_force, nemesis.unhealed
         # Each phase starts from the same random state, so that what it draws does not depend on
         # how far the previous one got.
         state = random.getstate()

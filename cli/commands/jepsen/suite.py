@@ -53,10 +53,12 @@ class Suite(click.Group):
         """Run the subcommand, and map its exceptions to Jepsen's exit codes."""
         from jepsen.clients.client import Unsuitable
 
-        # Both signals stop the nodes in order. trio only handles SIGINT, which background jobs of a
-        # shell ignore.
+        # These signals heal the faults, and stop the nodes in order. trio only handles SIGINT,
+        # which background jobs of a shell ignore.
         signal.signal(signal.SIGINT, signal.default_int_handler)
         signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
+        if signal.getsignal(signal.SIGHUP) is signal.SIG_DFL:  # nohup ignores it
+            signal.signal(signal.SIGHUP, signal.getsignal(signal.SIGTERM))
         try:
             return super().invoke(ctx)
         except click.UsageError as error:

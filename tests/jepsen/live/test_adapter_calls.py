@@ -123,6 +123,8 @@ def test_the_run_and_its_nodes_end(tmp_path, case):
     report = runs.draw(tmp_path / "store" / "latest").decode()
     assert said in report
     assert ("stop failed" in report) == (method == "stop")
+    for text in (report, done.stderr):
+        assert ("a fault may still be in force: pause" in text) == (method == "pause")
     pids = [each.stem for each in tmp_path.glob("*.pid")]
     assert pids or method == "__init__"
     wait_for(lambda: not any(map(is_running, pids)), 60, "the end of the nodes")
