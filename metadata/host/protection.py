@@ -82,6 +82,7 @@ class Protection:
         if tls is not None:
             others = ssl.CERT_OPTIONAL if tls.trusted_ca_file else ssl.CERT_NONE
             made.accepting = _accepting(tls, others, check_peer=made.check)
+            made.accepting.serves_clients = True  # They share the port with the members.
             made.dialling = TlsContext(
                 _options(tls), ssl.CERT_REQUIRED, server=False, check_peer=made.check
             )

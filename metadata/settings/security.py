@@ -378,7 +378,27 @@ AUTHORIZATION: Final = (
         "Whether everybody may access a resource that has no ACLs.",
     ),
 )
-SECURITY: Final = (*TLS, *SASL, *KERBEROS, *LDAP, *OAUTH, *FAILED_AUTHENTICATIONS, *AUTHORIZATION)
+RENEWALS: Final = (
+    ConfigDef(
+        "ssl.allow.san.changes",
+        boolean(default=False),
+        "Whether a renewed certificate may lack [names that clients may be using]"
+        "(../operate/tls.md#renew-or-rotate-a-certificate). It applies to all ports. Brokers "
+        "before 0.10.0 cannot describe their settings while it is `true`.",
+        dynamic=True,
+        kafka_note="In Kafka it needs a restart.",
+    ),
+)
+SECURITY: Final = (
+    *TLS,
+    *RENEWALS,
+    *SASL,
+    *KERBEROS,
+    *LDAP,
+    *OAUTH,
+    *FAILED_AUTHENTICATIONS,
+    *AUTHORIZATION,
+)
 LISTENER_CONFIGS: Final[Mapping[str, ConfigDef]] = MappingProxyType(
     {definition.name: definition for definition in (*TLS, *SASL, *KERBEROS, *LDAP, *OAUTH)}
 )

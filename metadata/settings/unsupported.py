@@ -25,7 +25,6 @@ UNAVAILABLE: Mapping[str, tuple[UnreadSetting, ...]] = {
     "TLS is done by OpenSSL, not by classes of Java": (
         UnreadSetting("security.providers", STRING, None),
         UnreadSetting("ssl.allow.dn.changes", BOOLEAN, "false"),
-        UnreadSetting("ssl.allow.san.changes", BOOLEAN, "false"),
         UnreadSetting("ssl.endpoint.identification.algorithm", STRING, "https", dynamic=True),
         UnreadSetting("ssl.engine.factory.class", CLASS, None, dynamic=True),
         UnreadSetting("ssl.keymanager.algorithm", STRING, "SunX509", dynamic=True),

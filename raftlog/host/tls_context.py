@@ -21,7 +21,7 @@ import trio
 from raftlog import system
 from raftlog.engine.network.certificates import EXPIRES_SOON, Certificate, parse_certificate
 from raftlog.errors import Misconfigured, PeerFault
-from raftlog.host.server_names import RecordingContext, ServerNames
+from raftlog.host.server_names import RecordingContext, ServerNames, is_never_sent
 from raftlog.host.threads import in_thread
 from raftlog.host.tls_session import TlsSession
 from raftlog.logs import get_logger
@@ -131,6 +131,11 @@ class TlsContext:
         """Why the changed key or certificate files are not in use, or "" if they are."""
         self.advertised_hosts: Sequence[str] = ()
         """The names and addresses at which clients are told to reach the listener."""
+        self.serves_clients = server and check_peer is None
+        """Whether clients connect, which check the host name. Peers do not."""
+        self.allows_san_changes: bool | None = None
+        """ssl.allow.san.changes: whether a renewal may drop names in use. None if the server has
+        no such setting."""
         self._server_names = ServerNames()
         self.current = self._make_current(self._material)
         self._check_peer = check_peer
@@ -204,12 +209,19 @@ class TlsContext:
             return ""
         if objection := self._as_client(new):
             return objection
-        if lost := self._lost_hosts(new, [*self.advertised_hosts, *self._server_names.recent]):
+        if not self.allows_san_changes and (lost := self._lost_hosts(new, self._hosts_in_use())):
+            has_setting = self.allows_san_changes is not None
+            remedy = "set ssl.allow.san.changes=true" if has_setting else "restart"
             return (
-                f"it is not valid for {', '.join(lost)}; to give up a name that is advertised, or "
-                "that clients have asked for, restart"
+                f"it is not valid for {', '.join(lost)}; to give up a name that clients may be "
+                f"using, {remedy}"
             )
         return ""
+
+    def _hosts_in_use(self) -> list[str]:
+        """Return the hosts that clients are told to use, have named, or may use unnoticed."""
+        unseen = filter(is_never_sent, self._named_hosts())
+        return [*self.advertised_hosts, *self._server_names.recent, *unseen]
 
     def _as_client(self, own: str, check: Callable[[TlsSession], None] = lambda _: None) -> str:
         """Return why a client would refuse this certificate, whatever its names, or ""."""
@@ -222,11 +234,13 @@ class TlsContext:
             return []
         names = sides[0].alternative_names()
         hosts = [name for kind, name in names if kind in ("DNS", "IP Address")]
-        return hosts or [sides[0].common_name()]
+        if not any(kind == "DNS" for kind, _ in names):  # Only then do clients look at it.
+            hosts.append(sides[0].common_name())
+        return hosts
 
     def _lost_hosts(self, new: str, hosts: Iterable[str]) -> list[str]:
         """Return those `hosts` for which the present certificate is valid, and `new` is not."""
-        if not self._server or self._check_peer is not None:  # peers check no host names
+        if not self.serves_clients:
             return []
         covered = self._covered_hosts(self._material.own, hosts)
         return sorted(covered - self._covered_hosts(new, covered))

@@ -21,7 +21,6 @@ from itertools import islice
 from typing import Any, Final
 
 from raftlog.errors import PeerFault
-from raftlog.host.server_names import RecordingContext, server_name
 from raftlog.types import Buffer
 
 RECORD_BYTES: Final = 16 * 1024
@@ -50,7 +49,6 @@ class TlsSession:
     """The TLS state of one connection. The caller moves the ciphertext to and from the socket."""
 
     __slots__ = (
-        "_handshake",
         "_incoming",
         "_outgoing",
         "_server",
@@ -65,8 +63,6 @@ class TlsSession:
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server, host)
         self._server = server
-        self._handshake = b""
-        """What has been received, until the handshake is complete."""
         self.handshake_bytes = 0
         """Received during the handshake."""
         self.ended = False
@@ -87,7 +83,6 @@ class TlsSession:
         self.handshake_bytes += len(data)
         if self.handshake_bytes > HANDSHAKE_BYTES_MAX:
             raise PeerFault(f"the TLS handshake is larger than {HANDSHAKE_BYTES_MAX} bytes")
-        self._handshake += bytes(data)
         self._incoming.write(data)
         try:
             self._tls.do_handshake()
@@ -95,10 +90,6 @@ class TlsSession:
             return False
         except ssl.SSLError as error:
             raise PeerFault(explain(error)) from error
-        context = self._tls.context
-        if isinstance(context, RecordingContext) and context.server_names is not None:
-            context.server_names.add(server_name(self._handshake))
-        self._handshake = b""
         return True
 
     def take_output(self) -> bytes:

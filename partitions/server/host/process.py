@@ -192,6 +192,8 @@ class _Process:
             broker.engine.reactor, _connection_limits(broker, descriptors)
         )
         broker.metadata.watch(partial(_follow_limits, broker, descriptors, connections))
+        self._follow_tls_settings(broker)
+        broker.metadata.watch(lambda image, delta: self._follow_tls_settings(broker))
         stalls = StallDetector(
             broker.engine.reactor, request_budget, broker.sessions.response_budget
         )
@@ -276,6 +278,9 @@ class _Process:
         elsewhere = broker.peers.to_search()
         mesh.bootstrap = [PeerAddress(*split(each)) for each in elsewhere]
         return broker
+
+    def _follow_tls_settings(self, broker: Broker) -> None:
+        self._tls.allow_san_changes(broker.live.switch("ssl.allow.san.changes"))
 
     def _request_limits(self) -> tuple[SessionLimits, RequestBudget]:
         """Return the limits of each client connection, and the memory budget for the requests of

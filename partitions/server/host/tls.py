@@ -48,6 +48,12 @@ class BrokerTls:
         self.admin = _port_tls(settings, ADMIN, settings.admin_listener)
         self.etcd = _port_tls(settings, ETCD, settings.store_etcd_listener, HTTP_VERSIONS)
         self.store = _port_tls(settings, STORE, settings.store_listener)
+        self.allow_san_changes(settings.values["ssl.allow.san.changes"] is True)
+
+    def allow_san_changes(self, is_allowed: bool) -> None:
+        """Apply the current value of ssl.allow.san.changes to all ports."""
+        for context in self._contexts():
+            context.allows_san_changes = is_allowed
 
     async def follow_files(self) -> NoReturn:
         """Reload the certificate and key files periodically, until cancelled."""

@@ -6,9 +6,11 @@ import ssl
 from unittest.mock import Mock
 
 import pytest
+import trio
 import trustme
 from hypothesis import given
 from hypothesis import strategies as st
+from trio.testing import memory_stream_pair
 
 from raftlog.host import tls_context
 from raftlog.host.server_names import NAMES_MAX, ServerNames, server_name
@@ -45,7 +47,10 @@ def connect(context, host):
         ([A, B], [A], B, None, B, ""),
         ([A, B], [A], A, B.upper(), B, ""),
         ([A, ADDRESS], [A], ADDRESS, None, ADDRESS, ""),
-        ([A, ADDRESS], [A], A, None, "", ADDRESS),
+        ([A, ADDRESS], [A], A, None, ADDRESS, ""),
+        ([A, "2001:db8::1"], [A], A, None, "2001:DB8:0:0:0:0:0:1", ""),
+        ([A, "2001:db8::1"], ["2001:db8::1", A], A, None, "", ""),
+        ([A, "kafka"], [A], A, None, "kafka", ""),
         ([A, B], [WILDCARD], A, B, "", ""),
         ([WILDCARD], [A], A, None, "", WILDCARD),
         ([WILDCARD], [A], A, B, B, ""),
@@ -68,6 +73,39 @@ def test_only_a_name_in_use_blocks(present, new, advertised, asked, blocking, wa
     assert (context.current is before) == bool(context.problem) == bool(blocking)
     assert (f"not valid for {blocking};" in context.problem) == bool(blocking)
     assert "".join(call.kwargs["names"] for call in log.warning.call_args_list) == warned
+
+
+def serving(*names):
+    files = {"own.pem": pem(names)}
+    options = TlsOptions("SSL", (Pem("own", "own.pem"),), Pem("trusted"), files.get)
+    return TlsContext(options, ssl.CERT_NONE), files
+
+
+def test_a_refused_renewal_is_adopted_once_changes_are_allowed():
+    context, files = serving(A, B, ADDRESS)
+    connect(context, B)
+    files["own.pem"], before = pem([A]), context.current
+    for is_allowed, remedy in (None, "restart"), (False, "set ssl.allow.san.changes=true"):
+        context.allows_san_changes = is_allowed
+        refresh([context])
+        assert context.problem.endswith(remedy) and context.current is before
+    context.allows_san_changes = True
+    refresh([context])
+    assert not context.problem and context.current is not before
+
+
+async def test_the_names_of_a_server_on_trios_streams_count():
+    """The admin port, the registry and the console are such servers."""
+    context, files = serving(A, B)
+    trusting = ssl.create_default_context()
+    AUTHORITY.configure_trust(trusting)
+    mine, theirs = memory_stream_pair()
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(trio.SSLStream(mine, context.current, server_side=True).do_handshake)
+        nursery.start_soon(trio.SSLStream(theirs, trusting, server_hostname=B).do_handshake)
+    files["own.pem"] = pem([A])
+    refresh([context])
+    assert f"not valid for {B};" in context.problem
 
 
 def test_a_name_in_use_outlasts_many_others():
