@@ -32,7 +32,7 @@ from raftlog.cbor_schema import ANYTHING, CborSchema
 from raftlog.engine.network.handshake import other_secret
 from raftlog.errors import PeerFault, WrongSecret
 from raftlog.framing import PREFIX, FrameTaker
-from raftlog.host.accepting import accept
+from raftlog.host.accepting import Acceptor
 from raftlog.host.authentication import demand_proof, draw_nonce, prove, read_hello_frame
 from raftlog.host.connecting import Connector, Patience
 from raftlog.host.limited_log import Complaints
@@ -406,9 +406,10 @@ async def serve_connections(
         if left := held.pop(host) - 1:
             held[host] = left
 
+    acceptor = Acceptor(listener, lines)
     async with trio.open_nursery() as nursery:
         while True:
-            sock, peer = await accept(listener, lines)
+            sock, peer = await acceptor.accept()
             if len(nursery.child_tasks) < most:
                 nursery.start_soon(run, sock, peer.rpartition(":")[0])
             else:

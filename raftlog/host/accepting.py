@@ -16,29 +16,60 @@ from raftlog.host.forks import keep_from_children
 from raftlog.host.limited_log import Complaints
 
 PAUSE_S: Final = 0.1
+PER_TURN_MAX: Final = 64
+"""Setting up this many connections holds up the event loop for some milliseconds."""
 OURSELVES: Final = "this process:"
 _OUT_OF_RESOURCES: Final = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 
 
-async def accept(listener: socket.socket, lines: Complaints) -> tuple[socket.socket, str]:
-    """Accept the next connection on a non-blocking listener, and return it with its `host:port`.
+class Acceptor:
+    """Accepts the connections of a non-blocking listener.
 
-    An IPv4 client is given its IPv4 address even on an IPv6 listener. If the process lacks
-    descriptors or memory, that is logged, and the accept is retried after a pause. Other errors
-    mean that the client has disconnected, and are ignored.
+    Each wait lets the event loop take a turn, which is long on a busy server. So up to `per_turn`
+    connections that are waiting already are accepted without one.
     """
-    while True:
-        await wait_readable(listener)
-        try:
-            sock, address = listener.accept()
-        except OSError as error:
-            if error.errno in _OUT_OF_RESOURCES:
-                lines.error("cannot accept connections", peer=OURSELVES, reason=str(error))
-                await trio.sleep(PAUSE_S)
-            continue
-        if address:
-            return keep_from_children(sock), f"{normal_host(address[0])}:{address[1]}"
-        sock.close()  # macOS has no address for a client that has gone
+
+    def __init__(
+        self, listener: socket.socket, lines: Complaints, per_turn: int = PER_TURN_MAX
+    ) -> None:
+        self._listener = listener
+        self._lines = lines
+        self._per_turn = per_turn
+        self._left = 0
+
+    async def accept(self) -> tuple[socket.socket, str]:
+        """Accept the next connection, and return it with its `host:port`.
+
+        An IPv4 client is given its IPv4 address even on an IPv6 listener. If the process lacks
+        descriptors or memory, that is logged, and the accept is retried after a pause. Other errors
+        mean that no client is waiting any more, and are ignored.
+        """
+        while True:
+            if not self._left:
+                await wait_readable(self._listener)
+                self._left = self._per_turn
+            self._left -= 1
+            try:
+                sock, address = self._listener.accept()
+            except OSError as error:
+                self._left = 0
+                if error.errno in _OUT_OF_RESOURCES:
+                    reason = str(error)
+                    self._lines.error("cannot accept connections", peer=OURSELVES, reason=reason)
+                    await trio.sleep(PAUSE_S)
+                continue
+            if address:
+                return keep_from_children(sock), f"{normal_host(address[0])}:{address[1]}"
+            sock.close()  # macOS has no address for a client that has gone
+
+
+async def accept(listener: socket.socket, lines: Complaints) -> tuple[socket.socket, str]:
+    """Accept one connection in this turn of the event loop.
+
+    This is for ports with `Newcomers`, where a burst would close the connections before it, whose
+    handshakes have had no turn yet.
+    """
+    return await Acceptor(listener, lines, per_turn=1).accept()
 
 
 class Newcomers:

@@ -86,6 +86,8 @@ class Poller:
         """True while the poller runs a socket's read callback. Work that is passed to `after_input`
         meanwhile waits until the other readable sockets have been read too, so that one flush
         serves them all."""
+        self.is_crowded = False
+        """True while more sockets are readable than share a pass, which makes trio's turns long."""
         self.shared_bytes = 0
         """Received since the poller last flushed the resulting work. The callbacks add to it."""
         self._direct: DirectWait | None = None
@@ -197,6 +199,7 @@ class Poller:
     def _read_all(self) -> bool:
         """Serve each readable descriptor once. Return False if none was, or if a task was woken."""
         readable = self._watch.readable(SHARED_MAX)
+        self.is_crowded = len(readable) == SHARED_MAX
         if not readable:
             return False
         self._has_woken_task = False
@@ -204,7 +207,7 @@ class Poller:
             self._read(readable[0][0])
         else:
             self._read_several(readable)
-            if len(readable) == SHARED_MAX:
+            if self.is_crowded:
                 self._end_pass()
                 self._read_several(self._preferred.readable(SHARED_MAX))
         if self._ends or self.shared_bytes:

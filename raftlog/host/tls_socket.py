@@ -21,11 +21,15 @@ from trio.lowlevel import wait_readable
 from raftlog import system
 from raftlog.buffers import drop_bytes
 from raftlog.errors import PeerFault
+from raftlog.host import poller
 from raftlog.host.forks import keep_from_children
 from raftlog.host.tls_session import RECORD_BYTES, RECORD_OVERHEAD_BYTES, TlsSession
 from raftlog.types import Buffer
 
 HANDSHAKE_S: Final = 10.0
+STEPS_WHEN_CROWDED: Final = 4
+"""This many steps of handshakes share a turn of the event loop while established connections make
+turns long. Otherwise it is one."""
 _RECEIVE_BYTES: Final = 256 * 1024
 _RECEIVE_BYTES_MIN: Final = RECORD_BYTES + RECORD_OVERHEAD_BYTES
 PLAINTEXT_BYTES_MAX: Final = _RECEIVE_BYTES + RECORD_BYTES
@@ -33,15 +37,15 @@ PLAINTEXT_BYTES_MAX: Final = _RECEIVE_BYTES + RECORD_BYTES
 
 
 class _Loop(threading.local):
-    """The receive buffer and the handshake locks that all TLS connections of a thread share."""
+    """The receive buffer and the handshake limits that all TLS connections of a thread share."""
 
     def __init__(self) -> None:
         self.received = memoryview(bytearray(_RECEIVE_BYTES))
         """Ciphertext is received into this buffer, and is decrypted before the next await."""
-        self.handshakes = trio.Lock()
-        """A handshake takes milliseconds of CPU. This lock lets other tasks run between any two,
+        self.handshakes = trio.CapacityLimiter(1)
+        """A handshake takes milliseconds of CPU. This lets other tasks run between any two,
         even when a thousand clients connect at once."""
-        self.queues: WeakKeyDictionary[ssl.SSLContext, trio.Lock] = WeakKeyDictionary()
+        self.queues: WeakKeyDictionary[ssl.SSLContext, trio.CapacityLimiter] = WeakKeyDictionary()
         """For each listener, the queue of the handshakes that it has not answered yet. Only the
         first of them competes for `handshakes`. So begun handshakes are finished first, and peers
         do not wait behind clients. The listener's limit on connections bounds the queue."""
@@ -63,7 +67,7 @@ class TlsSocket(socket.socket):
         super().__init__(family, kind, protocol, fileno=sock.detach())
         keep_from_children(self).setblocking(False)
         self.session = TlsSession(context, server=server, host=host)
-        self._queue = _loop.queues.setdefault(context, trio.Lock()) if server else None
+        self._queue = _loop.queues.setdefault(context, trio.CapacityLimiter(1)) if server else None
         """Where the handshake waits for its turn; None once this side has sent something."""
         self._established = False
         self._unsent: list[Buffer] = []
@@ -108,7 +112,7 @@ class TlsSocket(socket.socket):
     async def _advance_in_turn(self, received: bytes) -> bool:
         if self._queue is None:
             return await self._advance(received)
-        has_to_wait = self._queue.locked()
+        has_to_wait = not self._queue.available_tokens
         async with self._queue:
             if has_to_wait and system.has_closed(self.fileno()):  # saves the signature
                 raise ConnectionResetError("the connection was closed before the TLS handshake")
@@ -116,6 +120,12 @@ class TlsSocket(socket.socket):
 
     async def _advance(self, received: bytes) -> bool:
         async with _loop.handshakes:
+            polling = poller.current()
+            polling.serve_priority_if_due()
+            steps = STEPS_WHEN_CROWDED if polling.is_crowded else 1
+            for limiter in (_loop.handshakes, self._queue):
+                if limiter is not None:
+                    limiter.total_tokens = steps
             try:
                 return self.session.shake_hands(received)
             finally:

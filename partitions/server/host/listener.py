@@ -22,7 +22,7 @@ from raftlog import system
 from raftlog.boundary import boundary_of
 from raftlog.errors import PeerFault
 from raftlog.host import Complaints, Stream, TrioReactor
-from raftlog.host.accepting import accept
+from raftlog.host.accepting import Acceptor
 from raftlog.host.reactor import Wake
 from raftlog.host.stream import RunPass
 from raftlog.system.tcp_counts import silence_us, traffic_of
@@ -33,6 +33,9 @@ do not report one as an event."""
 LINGER_S = 30.0
 """How long a client that has closed its direction may wait for its last responses. It is the
 default `request.timeout.ms` of clients."""
+TURNS_TO_NOTICE_CLOSE = 6
+"""The turns of the event loop that it takes to start serving an accepted connection, find that its
+client has gone, and stop counting it."""
 
 
 class Pump:
@@ -305,20 +308,27 @@ class KafkaListener:
 
     async def _accept(self, nursery: trio.Nursery) -> NoReturn:
         self._sock.setblocking(False)
-        complaints = self._shared.complaints
+        complaints, connections = self._shared.complaints, self._shared.connections
+        acceptor = Acceptor(self._sock, complaints)
+        has_unread = False
         while True:
-            await trio.sleep(self._shared.connections.wait_us() / 1e6)
-            sock, peer = await accept(self._sock, complaints)
+            if wait_us := connections.wait_us():
+                await trio.sleep(wait_us / 1e6)
+            sock, peer = await acceptor.accept()
             address = peer.rpartition(":")[0]
-            refusal = self._shared.connections.refusal(address)
+            refusal = connections.refusal(address)
+            if refusal is not None and has_unread:
+                # Clients that gave up in the backlog must not take the place of this one.
+                await _let_closed_ones_end(sock)
+                refusal, has_unread = connections.refusal(address), False
             if refusal is not None:
-                self._shared.connections.over_limit += 1
-                complaints.too_many_connections(peer, refusal, self._shared.connections.by_address)
+                connections.over_limit += 1
+                complaints.too_many_connections(peer, refusal, connections.by_address)
                 sock.close()
                 continue
             system.keep_alive(sock, system.ConnectionKind.KAFKA_CLIENT)
-            number = self._shared.connections.opened(address)
-            nursery.start_soon(self._serve, sock, peer, number)
+            nursery.start_soon(self._serve, sock, peer, connections.opened(address))
+            has_unread = True
 
     async def _serve(self, sock: socket.socket, peer: str, number: int) -> None:
         def make_session(on_output: Callable[[], None]) -> KafkaSession:
@@ -373,3 +383,14 @@ class KafkaListener:
         except OSError:
             pass  # the client has gone
         return None
+
+
+async def _let_closed_ones_end(waiting: socket.socket) -> None:
+    """Give the connections that were just accepted their first turns. Close `waiting` if the
+    listener stops meanwhile."""
+    try:
+        for _ in range(TURNS_TO_NOTICE_CLOSE):
+            await trio.lowlevel.checkpoint()
+    except BaseException:
+        waiting.close()
+        raise

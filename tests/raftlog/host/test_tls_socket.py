@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 import ssl
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, closing, suppress
+from contextlib import ExitStack, asynccontextmanager, closing, suppress
 from random import Random
 from unittest.mock import Mock
 
@@ -17,6 +17,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftlog.errors import PeerFault
+from raftlog.host import poller
 from raftlog.host.poller import SHARED_BYTES
 from raftlog.host.stream import RECEIVE_BYTES, Stream
 from raftlog.host.tls_session import (
@@ -235,6 +236,36 @@ async def test_the_waits_for_a_client_add_up(autojump_clock) -> None:
             with pytest.raises(PeerFault, match="within 10 s"):
                 await sock.shake_hands()
     assert trio.current_time() == pytest.approx(HANDSHAKE_S, abs=0.1)
+
+
+@pytest.mark.parametrize("is_crowded", [False, True])
+async def test_handshakes_share_long_turns_and_peers_come_between(is_crowded, monkeypatch):
+    events, shake_hands = [], TlsSession.shake_hands
+    poller.current().is_crowded = is_crowded
+    monkeypatch.setattr(poller.Poller, "serve_priority_if_due", lambda self: events.append("p"))
+
+    def noted(session, data):
+        events.append("H" * session._server)
+        return shake_hands(session, data)
+
+    monkeypatch.setattr(TlsSession, "shake_hands", noted)
+    context = server_context()
+    with ExitStack() as stack:
+        async with trio.open_nursery() as nursery:
+            for _ in range(20):
+                mine, theirs = socket.socketpair()
+                client = TlsSession(client_context(), server=False)
+                client.shake_hands(b"")
+                stack.enter_context(theirs).sendall(client.take_output())
+                sock = stack.enter_context(TlsSocket(mine, context, server=True))
+                nursery.start_soon(sock.shake_hands)
+            turns = 0
+            while events.count("H") < 20:
+                await trio.lowlevel.checkpoint()
+                turns += 1
+            nursery.cancel_scope.cancel()
+    assert "".join(events) == "pH" * 20
+    assert (turns < 20) == is_crowded
 
 
 async def test_a_storm_wastes_no_signature_and_delays_no_other_listener(mock_clock, monkeypatch):

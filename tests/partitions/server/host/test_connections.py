@@ -7,7 +7,7 @@ import struct
 import subprocess
 import sys
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager
 
 import pytest
 import trio
@@ -26,6 +26,7 @@ from partitions.server.request_budget import RequestBudget
 from partitions.server.session import SessionStatistics
 from raftlog.engine.network.handshake import CONTROL, Hello, encode_hello
 from raftlog.host import Complaints, TrioReactor
+from raftlog.host.accepting import PER_TURN_MAX
 from raftlog.host.limited_log import ADDRESS_LINES_MAX
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.types import ReplicaId
@@ -293,6 +294,57 @@ async def test_connections_beyond_a_limit_are_closed_at_once_and_others_serve_on
     assert line["limit"].startswith(setting)
     assert line["most_held_by"] == "127.0.0.1 (2)"
     assert connections.over_limit == 1
+
+
+def connect_unnoticed(stack: ExitStack, port: int, count: int) -> list[socket.socket]:
+    """Fill the backlog, without giving the listener a turn."""
+    address = ("127.0.0.1", port)
+    return [stack.enter_context(socket.create_connection(address)) for _ in range(count)]
+
+
+async def test_waiting_connections_are_accepted_together_up_to_a_bound() -> None:
+    async with serving(ConnectionLimits(999, 999, 10**10)) as (connections, port):
+        with ExitStack() as stack:
+            connect_unnoticed(stack, port, PER_TURN_MAX + 10)
+            counts = {0}
+
+            class Counting(trio.abc.Instrument):
+                def after_task_step(self, task: trio.lowlevel.Task) -> None:
+                    counts.add(connections.accepted)
+
+            trio.lowlevel.add_instrument(Counting())
+            while connections.accepted < PER_TURN_MAX + 10:
+                await trio.lowlevel.checkpoint()
+    assert counts == {0, PER_TURN_MAX, PER_TURN_MAX + 10}
+
+
+async def test_a_burst_exceeds_no_limit() -> None:
+    async with serving(ConnectionLimits(999, 7, 10**10)) as (connections, port):
+        with ExitStack() as stack:
+            connect_unnoticed(stack, port, 20)
+            while connections.accepted + connections.over_limit < 20:
+                await trio.lowlevel.checkpoint()
+            assert (connections.present, connections.over_limit) == (7, 13)
+
+
+async def test_a_burst_keeps_to_the_rate(monkeypatch) -> None:
+    monkeypatch.setattr(TrioReactor, "now_us", lambda self: 0)
+    async with serving(ConnectionLimits(999, 999, 10**10, per_second=1)) as (connections, port):
+        with ExitStack() as stack:
+            connect_unnoticed(stack, port, 20)
+            while not connections.accepted:
+                await trio.lowlevel.checkpoint()
+            assert connections.accepted == 2, "one was saved, and one may overdraw"
+
+
+async def test_clients_that_gave_up_in_the_backlog_keep_nobody_out() -> None:
+    async with serving(ConnectionLimits(999, 3, 10**10)) as (connections, port):
+        with ExitStack() as stack:
+            for gone in connect_unnoticed(stack, port, 10)[:-1]:
+                gone.close()
+            while connections.accepted + connections.over_limit < 10:
+                await trio.lowlevel.checkpoint()
+            assert connections.over_limit == 0
 
 
 @pytest.mark.parametrize(
