@@ -47,7 +47,7 @@ def loggers(
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.loggers import set_and_list
 
-    changes: dict[str, str | None] = {name: level.upper() for name, level in levels}
+    changes: dict[str, str | None] = {name: _kafkas_name(level) for name, level in levels}
     changes |= dict.fromkeys(reset)
     if len(changes) < len(levels) + len(reset):
         raise Invalid("a logger is named twice")
@@ -56,3 +56,8 @@ def loggers(
         emit_rows(output, rows, {"broker": "BROKER", "logger": "LOGGER", "level": "LEVEL"})
     if failures:
         raise Incomplete(failures)
+
+
+def _kafkas_name(level: str) -> str:
+    """Translate the names that Python and the broker's own log lines use."""
+    return {"WARNING": "WARN", "CRITICAL": "FATAL"}.get(level.upper(), level.upper())

@@ -26,6 +26,7 @@ def test_levels_are_listed_set_and_reset(quorate, simulated, own_loggers):
     result = quorate("broker", "loggers", f"{REQUESTS}=debug", "--broker", "2", "-o", "json")
     assert json.loads(result.out) == [{"broker": 2, "logger": REQUESTS, "level": "DEBUG"}]
     assert logging() == [2]
+    assert "WARN" in quorate("broker", "loggers", f"{REQUESTS}=warning").out
     assert quorate("broker", "loggers", "--reset", REQUESTS).code == 0
     assert logging() == []
     assert f"Did you mean {REQUESTS}?" in quorate("broker", "loggers", "request.logger=DEBUG").err
