@@ -92,6 +92,10 @@ class Load(NamedTuple):
     is_fixed: bool = False
     """True if the partition must not move, for example because it lacks a majority of its
     replicas."""
+    offline: Nodes = ()
+    """The replicas that are damaged, or whose brokers are down. Only `resize` reads this."""
+    behind: Nodes = ()
+    """The replicas that are not in sync. Only `resize` reads this."""
 
 
 def has_majority(replicas: Collection[object], live: Collection[object]) -> bool:
@@ -275,14 +279,16 @@ class ReplicaLayout:
         """Add or remove replicas until the partition has `factor`, or no broker can take one.
 
         Machines and racks decide first, then the brokers' replicas of this topic, then all their
-        replicas. Replicas on brokers that are down or drained are the first to go.
+        replicas. Before all that, offline replicas go, then those that are behind, and then those
+        on drained brokers.
         """
-        nodes = self._replicas[partition]
+        nodes, load = self._replicas[partition], self._partitions[partition]
 
         def burden(node: int) -> tuple[int, ...]:
             crowds = [self._crowds[partition].get(domain, 0) for domain in self._domains[node]]
             of_topic = self._topics[partition[0], node]
-            return (node not in self._fair, *crowds, of_topic, len(self._held[node]))
+            faults = node in load.offline, node in load.behind, node not in self._fair
+            return (*faults, *crowds, of_topic, len(self._held[node]))
 
         while len(nodes) > factor:
             unregistered = [node for node in nodes if node not in self._domains]
@@ -298,7 +304,7 @@ class ReplicaLayout:
             nodes.append(node)
             self._hold(partition, node)
             if node in self._available_bytes:
-                self._available_bytes[node] -= self._partitions[partition].size_bytes
+                self._available_bytes[node] -= load.size_bytes
 
     # --- 1. brokers that are to be emptied, and racks
 

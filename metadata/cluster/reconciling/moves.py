@@ -223,12 +223,32 @@ class Moves:
                     self.lacking[node][group] = max(0, situation.size(group) - has)
                     if problem is None and (text := self._why_not_arriving(node, partition)):
                         problem = Problem(text)
-            if problem:
+            if problem := problem or self._why_not_shrinking(partition):
                 self.problems[topic_partition] = problem
                 continue
             self._copying.add(topic_partition)
             if self._is_own(partition):
                 self._own_copying.add(topic_partition)
+
+    def _why_not_shrinking(self, partition: Partition) -> Problem | None:
+        """Return why a move that awaits no new replica cannot remove the old ones, or None.
+
+        The leader only does that once most of the replicas that stay have caught up.
+        """
+        led, staying = self._situation.led.get(partition.group), nodes_of(partition.replicas)
+        if led is None or self._awaited(partition) or set(led.voters) == set(staying):
+            return None
+        causes = {}
+        for node in staying:
+            if node not in self._situation.live or node in self._damaged(partition):
+                causes[node] = self._why_missing(node, partition)
+            elif node not in led.in_sync:
+                causes[node] = f"the replica on broker {node} is behind"
+        if has_majority(staying, set(staying).difference(causes)):
+            return None
+        return Problem(
+            f"too few of the replicas that stay are in sync ({', '.join(causes.values())})"
+        )
 
     def _why_not_arriving(self, node: int, partition: Partition) -> str:
         if node not in self._situation.live or node in self._damaged(partition):

@@ -7,6 +7,7 @@ from random import Random
 import pytest
 
 from metadata.cluster import records as r
+from metadata.cluster.decisions.partitions import reassign
 from metadata.cluster.decisions.pending_operations import request_operation
 from metadata.cluster.image import apply_records
 from metadata.cluster.reconciling import moves
@@ -113,6 +114,26 @@ def test_a_damaged_replica_stays_while_only_half_are_healthy():
     assert not model.step()
     model.behind = set()
     assert 4 not in model.step()[FIRST]
+
+
+@pytest.mark.parametrize(
+    ("fault", "cause"),
+    [
+        ("damaged", "the replica on broker 2 is damaged"),
+        ("behind", "the replica on broker 2 is behind"),
+        ("down", "broker 2 is down"),
+    ],
+)
+@pytest.mark.parametrize("staying", [(2,), (1, 2), (1, 2, 3), (1, 3)])
+def test_a_move_says_why_it_cannot_remove_replicas(fault, cause, staying):
+    model = Model([(1, 2, 3, 4)], down=(2,) * (fault == "down"))
+    model.damaged, model.behind = ({2} if fault == x else set() for x in ("damaged", "behind"))
+    model.apply(*reassign(model.image, *FIRST, staying).records)
+    problem = model.plan(is_enabled=False).moves.problems.get(FIRST)
+    if staying in ((2,), (1, 2)):
+        assert problem.text.endswith(f"({cause})")
+    else:
+        assert problem is None
 
 
 def test_only_as_much_leaves_a_filling_disk_as_is_needed():

@@ -19,7 +19,7 @@ from metadata.cluster.decisions.balance import (
 from partitions.client import Address, Client, ClientError
 from partitions.tools.admin import log_dirs
 from partitions.tools.admin.broker_views import ASK_S, DRAINING, own_settings
-from partitions.tools.admin.cluster_description import brokers
+from partitions.tools.admin.cluster_description import brokers, metadata
 from partitions.tools.admin.connecting import ask_each
 from partitions.tools.admin.reassignments import moving
 from partitions.tools.admin.reassignments.moving import ClusterLayout
@@ -105,8 +105,20 @@ async def with_factor(
     client: Client, chosen: Sequence[TopicAndPartition], factor: int, there: ClusterLayout
 ) -> dict[TopicAndPartition, list[int]]:
     """Plan `factor` replicas for each of the `chosen` partitions. Fail if brokers are lacking."""
-    found = situation(there, await ask_all(client), {}, 0)
-    changes = resize(found.members, found.partitions, chosen, factor)
+    seen = await ask_all(client)
+    found = situation(there, seen, {}, 0)
+    # Metadata still shows the replicas of a broker that has only just failed as in sync.
+    silent = there.nodes.keys() - seen.keys() if seen else set()
+    loads = dict(found.partitions)
+    for topic in (await metadata(client)).topics:
+        for part in topic.partitions:
+            if (partition := (topic.name or "", part.partition_index)) in loads:
+                nodes = loads[partition].replicas
+                loads[partition] = loads[partition]._replace(
+                    offline=tuple([x for x in nodes if x in part.offline_replicas or x in silent]),
+                    behind=tuple([x for x in nodes if x not in part.isr_nodes]),
+                )
+    changes = resize(found.members, loads, chosen, factor)
     plan = {each: [*changes.get(each, there.replicas[each])] for each in chosen}
     for (topic, number), nodes in plan.items():
         if len(nodes) < factor:

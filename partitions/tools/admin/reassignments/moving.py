@@ -195,6 +195,7 @@ async def wait(
             if (each.topic, each.partition) in partitions
         ]
         left = {*moving, *[(x.topic, x.partition) for x in listed if x.kind == REPLICAS]}
+        listed = [x for x in listed if (x.topic, x.partition) in left]  # A plan may be outdated.
         problems = (f"{x.topic}-{x.partition}: {x.problem}" for x in listed if x.problem)
         await notes.tell(len(left), moving, next(problems, ""))
         stuck = {(x.topic, x.partition) for x in listed if x.problem and unless_stuck}

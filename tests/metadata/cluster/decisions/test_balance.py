@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
+from itertools import permutations
 
 import pytest
 from hypothesis import given
@@ -235,3 +236,13 @@ def test_a_new_replication_factor_spreads_replicas_over_racks_and_brokers():
     members[0] = members[0]._replace(share=BalancedQuantity.PRESENT)
     shrunk = resize(members, triple, triple, 1)
     assert all(shrunk[each] in [(node,) for node in grown[each] if node] for each in grown)
+
+
+@pytest.mark.parametrize("nodes", list(permutations(range(4))))
+def test_a_lower_replication_factor_removes_the_worst_replicas(nodes):
+    offline, behind, drained, good = nodes
+    members = [BalancedBroker(node, f"host-{node}", None) for node in range(4)]
+    members[drained] = members[drained]._replace(share=BalancedQuantity.PRESENT)
+    layout = {("t", 0): Load((0, 1, 2, 3), offline=(offline,), behind=(offline, behind))}
+    for staying in ({behind, drained, good}, {drained, good}, {good}):
+        assert set(resize(members, layout, layout, len(staying))["t", 0]) == staying

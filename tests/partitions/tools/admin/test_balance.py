@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock
 
@@ -27,6 +28,20 @@ def test_brokers_that_are_silent_fenced_or_drained_keep_what_they_have() -> None
         3: BalancedQuantity.PRESENT,
         4: BalancedQuantity.PRESENT,
     }
+
+
+@pytest.mark.parametrize(("factor", "staying"), [(3, {1, 2, 5}), (2, {1, 5})])
+async def test_a_lower_factor_drops_damaged_silent_and_lagging_replicas(
+    factor: int, staying: set[int], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    nodes = (5, 4, 3, 2, 1)
+    there = ClusterLayout(dict.fromkeys(nodes, PlacementBroker("m", None, True)), {A: nodes})
+    part = SimpleNamespace(partition_index=0, offline_replicas=[3], isr_nodes=[1, 4, 5])
+    described = SimpleNamespace(topics=[SimpleNamespace(name="a", partitions=[part])])
+    seen = dict.fromkeys((1, 2, 3, 5), Seen(False, {}))
+    monkeypatch.setattr(balance, "metadata", AsyncMock(return_value=described))
+    monkeypatch.setattr(balance, "ask_all", AsyncMock(return_value=seen))
+    assert set((await balance.with_factor(AsyncMock(), [A], factor, there))[A]) == staying
 
 
 def test_traffic_is_growth_between_two_samples() -> None:
