@@ -15,6 +15,7 @@ from partitions.coordinators.groups.share.share_partition import (
     IfIsolated,
     SharePartition,
 )
+from partitions.coordinators.groups.share.state_records import EPOCH_RESTART, ShareSnapshot
 from partitions.errors import ErrorCode
 
 
@@ -144,3 +145,28 @@ def report_uncommitted_sequences(patch: Patch) -> None:
         return int(known.get(producer_id, -1))
 
     patch.setattr(committed_sequence, "_last_sequence", hasty)
+
+
+@mutant()
+def use_up_the_snapshot_epoch(patch: Patch) -> None:
+    """Plant a bug: the snapshot epoch of a share partition's state never restarts, so it outgrows
+    its 32 bits."""
+    patch.setattr(ShareSnapshot, "restarted_if_due", lambda self: self)
+
+
+@mutant()
+def wrap_the_snapshot_epoch(patch: Patch) -> None:
+    """Plant a bug: the snapshot epoch restarts within the same state epoch, so a delayed write
+    replaces newer ones."""
+
+    def wrapped(self: ShareSnapshot) -> ShareSnapshot:
+        return self if self.snapshot_epoch < EPOCH_RESTART else self._replace(snapshot_epoch=0)
+
+    patch.setattr(ShareSnapshot, "restarted_if_due", wrapped)
+
+
+@mutant()
+def wrap_the_state_epoch(patch: Patch) -> None:
+    """Plant a bug: the last state epoch counts as newer than the 0 that follows it, so a delayed
+    write undoes an administrator's reset."""
+    patch.setattr(ShareSnapshot, "fences", lambda self, epoch: epoch < self.state_epoch)

@@ -31,7 +31,12 @@ from partitions.coordinators.groups.share.share_partition import (
     SharePartition,
 )
 from partitions.coordinators.groups.share.state_coordinators import ShareStates
-from partitions.coordinators.groups.share.state_records import NO_OFFSET, ShareKey, ShareSnapshot
+from partitions.coordinators.groups.share.state_records import (
+    EPOCH_MAX,
+    NO_OFFSET,
+    ShareKey,
+    ShareSnapshot,
+)
 from partitions.coordinators.groups.share.traffic import GroupTraffic
 from partitions.coordinators.runtime.coordinators import CatchUp
 from partitions.coordinators.runtime.state import Done
@@ -311,6 +316,11 @@ class LedSharePartition:
     def _write(self) -> None:
         if self.closed is not None:
             return
+        if self._snapshot.snapshot_epoch == EPOCH_MAX:
+            # A coordinator of an earlier release has not restarted the epoch. One of this release
+            # does that when the state is read again.
+            self._leader.drop(self, ErrorCode.NOT_LEADER_OR_FOLLOWER)
+            return
         self._sent += self._waiting
         self._waiting.clear()
         self._changed = False
@@ -333,7 +343,7 @@ class LedSharePartition:
         self._snapshot = value._replace(snapshot_epoch=value.snapshot_epoch + 1)
         write(self.key, self._snapshot, self._written)
 
-    def _written(self, error: ErrorCode) -> None:
+    def _written(self, error: ErrorCode, restarted: ShareSnapshot | None) -> None:
         if self.closed is not None:
             return
         if error in NOT_READY:
@@ -342,6 +352,10 @@ class LedSharePartition:
         elif error is not ErrorCode.NONE:
             self._leader.drop(self, error)
         else:
+            if restarted is not None:
+                self._snapshot = self._snapshot._replace(
+                    snapshot_epoch=restarted.snapshot_epoch, state_epoch=restarted.state_epoch
+                )
             sent, self._sent = self._sent, []
             self._writing = self._changed
             if self._changed:

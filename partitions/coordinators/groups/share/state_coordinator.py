@@ -7,6 +7,10 @@ Three epochs keep a stale write from overwriting a newer state:
     leader epoch    a new leader reads the state      earlier leaders of the partition
     state epoch     an administrator sets the offset  a leader that still has the old offset
     snapshot epoch  anything is written               a write that was delayed on its way
+
+The last two would outgrow their 32 bits. Each restarts at 0 in a full snapshot that raises the
+epoch above it in this table, so writes from before the restart stay fenced, also by a coordinator
+of an earlier release.
 """
 
 from __future__ import annotations
@@ -17,6 +21,7 @@ from itertools import count
 from partitions.coordinators.groups.share import state_records
 from partitions.coordinators.groups.share.share_partition import DurableState, RecordState
 from partitions.coordinators.groups.share.state_records import (
+    EPOCH_RESTART,
     NO_OFFSET,
     ShareKey,
     ShareSnapshot,
@@ -195,7 +200,7 @@ class ShareStateCoordinator(PartitionCoordinator):
             snapshot_epoch=max(epoch, value.snapshot_epoch),
             created_ms=created_ms,
             written_ms=now_ms,
-        )
+        ).restarted_if_due()
 
     @property
     def is_full(self) -> bool:
@@ -243,6 +248,8 @@ class ShareStateCoordinator(PartitionCoordinator):
         if leader_epoch < value.leader_epoch:
             done(ErrorCode.FENCED_LEADER_EPOCH, None)
             return
+        if leader_epoch > value.leader_epoch and value.state_epoch >= EPOCH_RESTART:
+            value = value._replace(state_epoch=0)
         value = self._next(known, value.surviving(histories)._replace(leader_epoch=leader_epoch))
         self._write(key, value, lambda error: done(error, None if error else value))
 
@@ -254,14 +261,15 @@ class ShareStateCoordinator(PartitionCoordinator):
 
         The snapshot epoch in `value`, a counter that rises with each write, must be higher than the
         stored one, so that a delayed earlier write is refused. For an incremental update
-        (`is_update`) it must be exactly one higher.
+        (`is_update`) it must be exactly one higher. What is stored has the epochs of
+        `value.restarted_if_due()`.
         """
         known = self.get(key)
         if known is None:
             done(ErrorCode.INVALID_REQUEST)  # it was deleted, or the leader has not read it
         elif value.leader_epoch < known.leader_epoch:
             done(ErrorCode.FENCED_LEADER_EPOCH)
-        elif value.state_epoch < known.state_epoch:
+        elif known.fences(value.state_epoch):
             done(ErrorCode.FENCED_STATE_EPOCH)
         elif value.snapshot_epoch <= known.snapshot_epoch:
             done(ErrorCode.INVALID_REQUEST)
@@ -269,7 +277,9 @@ class ShareStateCoordinator(PartitionCoordinator):
             self._write(key, self._next(known, value), done)
         elif value.snapshot_epoch == known.snapshot_epoch + 1:
             update = self._next(known, value)
-            self._write(key, known.updated(update), done, update)
+            # The loader only applies an update that follows its predecessor's snapshot epoch.
+            follows = update.snapshot_epoch == value.snapshot_epoch
+            self._write(key, known.updated(update), done, update if follows else None)
         else:
             done(ErrorCode.INVALID_REQUEST)
 
@@ -280,7 +290,7 @@ class ShareStateCoordinator(PartitionCoordinator):
         known = self.get(key)
         state_epoch, leader_epoch = 0, state_records.NO_EPOCH
         if known is not None:
-            state_epoch, leader_epoch = known.state_epoch + 1, known.leader_epoch
+            state_epoch, leader_epoch = known.next_state_epoch, known.leader_epoch
         # Store an epoch from after the partition's last rewind. With an older one, the next read
         # would take `start` for an offset from before the rewind, and lower it.
         if is_later_history(present := self._present_epoch(key), than=max(leader_epoch, 0)):

@@ -10,9 +10,10 @@ Brokers send share coordinators these internal RPCs, shown with their arguments:
     begin_share_group   [group, topic id, partition, offset]
     delete_share_state  [group, topic id, partition]
 
-All return [error, state], but only the first three fill in the state, encoded like the log's
-records. `read_rewound_state` is the read for a partition whose log a forced recovery or a restore
-from backup has truncated.
+All return [error, state], with the state encoded like the log's records. The first three always
+fill it in. A write or an update does if the coordinator has restarted the snapshot epoch, so that
+the leader can go on with the new epochs. `read_rewound_state` is the read for a partition whose log
+a forced recovery or a restore from backup has truncated.
 
     list_share_states   [group]  ->  [error, [[topic id, partition, progress], ...]]
 
@@ -189,6 +190,22 @@ def _read_rewound(
     coordinator.read(key, leader_epoch, done, histories)
 
 
+def _write(
+    coordinator: ShareStateCoordinator,
+    key: ShareKey,
+    value: ShareSnapshot,
+    done: OnSnapshot,
+    *,
+    is_update: bool = False,
+) -> None:
+    stored = value.restarted_if_due()
+
+    def written(error: ErrorCode) -> None:
+        done(error, None if error or stored is value else stored)
+
+    coordinator.write(key, value, written, is_update=is_update)
+
+
 class ShareStates:
     """Calls the share coordinators of the whole cluster, and serves such calls on this broker."""
 
@@ -200,9 +217,8 @@ class ShareStates:
         self._serve("read_share_state", ShareStateCoordinator.read, leader_epoch=Int(0))
         self._serve("read_rewound_state", _read_rewound, leader_epoch=Int(0), histories=HISTORIES)
         self._serve("show_share_state", ShareStateCoordinator.look)
-        self._serve("write_share_state", ShareStateCoordinator.write, state=_State())
-        update = partial(ShareStateCoordinator.write, is_update=True)
-        self._serve("update_share_state", update, state=_State())
+        self._serve("write_share_state", _write, state=_State())
+        self._serve("update_share_state", partial(_write, is_update=True), state=_State())
         self._serve("begin_share_group", ShareStateCoordinator.begin_at, offset=Int(0))
         self._serve("delete_share_state", ShareStateCoordinator.delete)
         rpc.serve("list_share_states", tuple_of(group_id=Text(ID_BYTES_MAX)), self._serve_list)
@@ -228,8 +244,10 @@ class ShareStates:
         unsupported = partial(done, ErrorCode.UNSUPPORTED_VERSION, None)
         self._ask("show_share_state", key, [], done, unsupported=unsupported)
 
-    def write(self, key: ShareKey, value: ShareSnapshot, done: Done) -> None:
-        self._ask("write_share_state", key, [encode_value(value)], lambda error, _: done(error))
+    def write(self, key: ShareKey, value: ShareSnapshot, done: OnSnapshot) -> None:
+        """Store a share partition's state. `done` gets a snapshot only if the epochs have changed,
+        and later writes must continue from those."""
+        self._ask("write_share_state", key, [encode_value(value)], done)
 
     @property
     def takes_updates(self) -> bool:
@@ -237,8 +255,8 @@ class ShareStates:
         changes of a share partition's state (with `update`), instead of a full snapshot."""
         return self._coordinators.takes_updates
 
-    def update(self, key: ShareKey, value: ShareSnapshot, done: Done) -> None:
-        self._ask("update_share_state", key, [encode_value(value)], lambda error, _: done(error))
+    def update(self, key: ShareKey, value: ShareSnapshot, done: OnSnapshot) -> None:
+        self._ask("update_share_state", key, [encode_value(value)], done)
 
     def begin_at(self, key: ShareKey, start: int, done: Done) -> None:
         self._ask("begin_share_group", key, [start], lambda error, _: done(error))

@@ -28,6 +28,11 @@ from partitions.wire import share_state_records as schema
 
 NO_EPOCH = -1
 NO_OFFSET = -1
+EPOCH_MAX = 2**31 - 1
+"""The snapshot epoch and the state epoch are stored in 32 bits."""
+EPOCH_RESTART = 2**30
+"""From this value on, a share coordinator restarts either epoch at its first safe opportunity. The
+other half of the range is left to coordinators of earlier releases, which never restart them."""
 _SNAPSHOT = bytes(2)
 """In `__share_group_state`, the key of a ShareSnapshot record begins with these bytes, for record
 type 0. Type 1, Kafka's ShareUpdate, is never written by this broker."""
@@ -66,7 +71,8 @@ class ShareSnapshot(NamedTuple):
     done: int = 0
     """How many offsets after the start need no further delivery; for the group's lag (KIP-1226)."""
     state_epoch: int = 0
-    """The state epoch rises when an administrator sets the group's offset."""
+    """The state epoch rises when an administrator sets the group's offset, and when the snapshot
+    epoch restarts."""
     leader_epoch: int = NO_EPOCH
     """The newest partition leader that has read the state has this epoch. Earlier leaders cannot
     write."""
@@ -81,6 +87,27 @@ class ShareSnapshot(NamedTuple):
     def updated(self, update: ShareSnapshot) -> ShareSnapshot:
         """Return the snapshot that results from applying the incremental `update` to this one."""
         return update._replace(state=self.state.updated(update.state))
+
+    @property
+    def next_state_epoch(self) -> int:
+        """Return the state epoch that fences this one. See `fences` for the step after the last."""
+        return (self.state_epoch + 1) % (EPOCH_MAX + 1)
+
+    def fences(self, state_epoch: int) -> bool:
+        """Return whether this state refuses a write that has `state_epoch`.
+
+        Only a coordinator raises the state epoch, so a write whose epoch is far ahead dates from
+        before the epoch passed its end. (It is a little ahead if a forced recovery has truncated
+        the coordinator's log.)
+        """
+        return not 0 <= state_epoch - self.state_epoch < EPOCH_RESTART
+
+    def restarted_if_due(self) -> ShareSnapshot:
+        """Return this snapshot, or if its snapshot epoch has reached EPOCH_RESTART, a copy in which
+        that is 0. The copy has the next state epoch, which fences all earlier writes."""
+        if self.snapshot_epoch < EPOCH_RESTART:
+            return self
+        return self._replace(snapshot_epoch=0, state_epoch=self.next_state_epoch)
 
     def surviving(self, histories: Sequence[LogHistory]) -> ShareSnapshot:
         """Return this state without the offsets that no longer exist because a forced recovery or a
