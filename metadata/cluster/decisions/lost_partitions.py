@@ -32,6 +32,9 @@ def recreate_lost(image: MetadataImage, node: int) -> Decision[None]:
     Partitions that are being reassigned or were ever tiered are skipped, because their records may
     exist elsewhere. A partition whose reassignment was cancelled is recreated, since the
     cancellation could never complete without a leader.
+
+    Terms never start again, so a partition can be recreated about 127 times. If only partitions
+    without terms are left, this raises POLICY_VIOLATION.
     """
     require_level(image, PENDING_OPERATIONS, "requests to recreate lost partitions")
     broker = image.brokers.get(node)
@@ -60,4 +63,11 @@ def recreate_lost(image: MetadataImage, node: int) -> Decision[None]:
                 PartitionHistory(topic_id, number, epoch, (), 0),
                 PartitionRecreated(topic_id, number, term),
             ]
+    if lost and not records:
+        raise MetadataError(
+            ErrorCode.POLICY_VIOLATION,
+            f"{len(lost)} of the lost partitions cannot be recreated, because earlier recreations "
+            "and recoveries have used up their leader epochs. Delete their topics, and create them "
+            "again. Other partitions are re-replicated without --recreate-lost",
+        )
     return Decision(tuple(records), None)

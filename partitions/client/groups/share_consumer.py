@@ -43,6 +43,8 @@ request has failed."""
 _VERSIONS: Final = range(2, 3)
 """ShareFetch and ShareAcknowledge are sent in version 2, the first that can acquire single records
 and renew acquisition locks."""
+_SESSION_EPOCH_MAX: Final = 2**31 - 1
+"""After this epoch a share session goes on with 1, because 0 would open a new one."""
 _FORGOTTEN: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH)
 _FOR_GOOD: Final = (
     ErrorCode.TOPIC_AUTHORIZATION_FAILED,
@@ -219,7 +221,7 @@ class ClientShareSession:
         Any failure closes the share session, because the broker and the member may no longer agree
         on its state.
         """
-        self._epoch += 1
+        self._epoch = self._epoch % _SESSION_EPOCH_MAX + 1
         try:
             response = await self._client.send(
                 self._leader, request, version=_VERSIONS, wait_s=self._held_s

@@ -440,3 +440,24 @@ def test_an_ordinary_topic_with_a_former_delay_topics_name_stays_one_at_a_start(
         scene.cluster.brokers[1].start()
     scene.wait(5)
     assert scene.cluster.replicas("r", 0)[1].delay_partition is None
+
+
+def test_deliveries_go_on_in_the_next_producer_epoch_when_their_sequence_ends() -> None:
+    scene = Scene()
+    scene.send(after("0s", b"young"))
+    scene.until(lambda: scene.cluster.leader("t", 0) and scene.cluster.leader("r", 0))
+    scene.wait(1)
+    target = scene.cluster.replicas("t", 0)[scene.cluster.leader("t", 0).node]
+    ((producer_id, _),) = target.log.producers.states()
+    last = scene.batch(
+        Record(value=b"old"), producer_id=producer_id, producer_epoch=0, base_sequence=2**31 - 2
+    )
+    target.append_delivered([memoryview(bytearray(last))], lambda outcome: None)
+    for value in (b"a", b"b", b"c"):
+        scene.cluster.leader("r", 0).kill()
+        scene.cluster.start()
+        scene.send(after("0s", value))
+        scene.wait(3)
+    assert [each.value for each in scene.records()] == [b"young", b"old", b"a", b"b", b"c"]
+    target = scene.cluster.replicas("t", 0)[scene.cluster.leader("t", 0).node]
+    assert target.log.producers.state(producer_id).epoch == 1

@@ -14,6 +14,7 @@ from jepsen.simulated.system import SimSystem
 from metadata.quorum import position
 from partitions import wire
 from partitions.client import ClientError, CoordinatorDestination
+from partitions.client.groups.share_consumer import ShareConsumer
 from partitions.internal_topics import SHARE_GROUP_STATE
 from partitions.testing import SimCluster
 from partitions.testing.copies import settle
@@ -101,3 +102,23 @@ def test_a_leader_whose_image_is_behind_skips_no_records() -> None:
 def test_and_would_if_it_went_by_that_image(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(position, "catch_up", lambda client, on_done: on_done(True))
     assert first_offset_on_a_leader_that_is_behind() == 1
+
+
+def test_the_epoch_of_a_share_session_wraps() -> None:
+    cluster, failures = SimCluster(1), []
+    cluster.start()
+
+    async def story() -> None:
+        await cluster.client().create_topic(TOPIC, 1, 3)
+        worker = ShareConsumer(group_in(cluster).client(), "g", "m", TOPIC, failures.append)
+        while not any(each._epoch > 1 for each in worker._sessions.values()):
+            await worker.fetch(1, 0.2)
+        (session,) = worker._sessions.values()
+        services = cluster.leader(TOPIC, 0).broker.services
+        served = services.for_shares.share_sessions._sessions["g", "m"]
+        session._epoch, served.epoch = 2**31 - 1, 2**31 - 2
+        failures.clear()
+        await worker.fetch(1, 0.2)
+        assert (failures, served.epoch) == ([], 1)
+
+    cluster.run(story())

@@ -46,6 +46,13 @@ def test_frames_are_whole_bytes_although_the_reader_reuses_its_buffer(seed: int)
     assert found == sent and {type(each) for each in found} == {bytes}
 
 
+def test_correlation_ids_wrap() -> None:
+    client = WireClient("a")
+    client.last_id = 2**31 - 2
+    asked = [wire.decode_request(ask(client)[4:])[0].correlation_id for _ in range(2)]
+    assert asked == [client.receive(answer(number, 1))[0][0] for number in asked] == [2**31 - 1, 1]
+
+
 def test_nothing_answers_a_write_that_wants_no_answer() -> None:
     client = WireClient("a")
     client.ask(ApiKey.PRODUCE, 9, PRODUCE.ProduceRequest(acks=0, timeout=1, topic_data=[]))

@@ -64,6 +64,7 @@ BATCH_BYTES: Final = 64 * 1024
 NAMED_MAX: Final = 100
 """A replay (a run that sends dead letters back to their topics) reports the individual reasons for
 at most this many dead letters that it could not send."""
+_SEQUENCE_MAX: Final = 2**31 - 1
 _ABOUT_RECORDS: Final = (
     ErrorCode.INVALID_RECORD,
     ErrorCode.MESSAGE_TOO_LARGE,
@@ -364,8 +365,11 @@ class Replay:
 
     async def _intent(self, batch: list[Return]) -> Intent:
         topic_partition, offsets = batch[0].topic_partition, [each.dead_letter for each in batch]
-        if self._producer_id is None:
+        # A new producer id before the sequence would wrap, so that `_has_arrived` can compare them.
+        next_sequence = self._sequences[topic_partition] + len(batch)
+        if self._producer_id is None or next_sequence > _SEQUENCE_MAX:
             self._producer_id = await self._new_producer_id(topic_partition.topic)
+            self._sequences.clear()
         topic_id = await self._client.topic_id(topic_partition.topic)
         return Intent(offsets, topic_id, self._producer_id, self._sequences[topic_partition])
 

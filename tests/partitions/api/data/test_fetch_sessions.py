@@ -114,6 +114,12 @@ def test_an_error_of_the_session_has_no_partitions(
     assert (body.error_code, body.responses) == (code, [])
 
 
+def test_the_epoch_wraps(services: FakeServices, consumer: Consumer) -> None:
+    services.for_data.fetch_sessions._sessions[consumer.session].epoch = 2**31 - 1
+    for consumer.epoch in (2**31 - 1, 1):
+        assert told(consumer.poll()) == {}
+
+
 def test_a_session_belongs_to_its_connection(services: FakeServices, consumer: Consumer) -> None:
     other = Consumer(services, connection_id=2)
     other.session, other.epoch = consumer.session, 1

@@ -498,3 +498,15 @@ def test_open_messages_are_counted_wherever_their_partition_is(shop):
     assert len({shop.cluster.leader("jobs", number).node for number in range(3)}) > 1
     shop.run(finish_all_but_the_first())
     assert shop.listed("open", "done") == [(3, 6)]
+
+
+def test_a_replay_takes_a_new_producer_id_before_its_sequence_ends(shop):
+    letters = [Record(value=b"%d" % number) for number in range(60)]
+    shop.reject("orders", *letters)
+    replay = Replay(shop.client, QUEUE)
+    replay._producer_id = shop.run(replay._new_producer_id("orders"))
+    replay._sequences[TopicPartition("orders", 0)] = 2**31 - 50 - 5
+    shop.run(replay.run())
+    assert shop.read("orders") == letters * 2
+    producers = shop.cluster.replicas("orders", 0).popitem()[1].active_producers()
+    assert sorted(each.last_sequence for each in producers) == [9, 2**31 - 6]
