@@ -53,8 +53,11 @@ MEMBER_BYTES = 2048
 """A member takes about this much memory, not counting the strings of its subscription."""
 NOWHERE: tuple[AssignmentPosition, Since] = (AssignmentPosition(), {})
 WAITING_MS = 1_000
-"""A member that waits for others to release partitions is told to send heartbeats at least this
-often."""
+"""The heartbeat interval of a member that waits for others to release partitions. No interval is
+shortened further, because librdkafka also uses it as the heartbeat's timeout."""
+REPETITIONS_MAX = 3
+"""A revocation that its member may overlook is put off for at most this many heartbeats, whose
+responses repeat the present assignment."""
 
 TopicIdOf = Callable[[str], bytes | None]
 """Returns the id for a topic's name, or None if there is no such topic."""
@@ -491,8 +494,18 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             lambda partitions: self._taken(member, partitions),
             self.stand_ins,
         )
-        if position is not member.position:
+        if position is member.position:
+            return
+        if owned is None and member.may_overlook(position) and member.repetitions < REPETITIONS_MAX:
+            member.repetitions += 1
+        else:
             self._set_position(now_us, member, position)
+
+    def heartbeat_interval_ms(self, waits_ms: Iterable[int]) -> int:
+        """Return the interval for a member that has something to ask for after each of these
+        times."""
+        configured_ms = self.settings.times(self.group_id).heartbeat_interval_ms
+        return min([configured_ms, *[max(each, WAITING_MS) for each in waits_ms]])
 
     # --- leaving
 

@@ -120,6 +120,32 @@ class AssignedMember(Generic[S]):
     revocation_end_us: int | None = None
     """The member is removed unless by this time it has revoked the partitions that it must give up,
     or has rejoined if it uses the classic protocol. None means that neither is required of it."""
+    reported: Assignment | None = None
+    """What the member last reported to own, limited to what it may hold; None if it has not
+    reported to this coordinator. Clients report only changes."""
+    repetitions: int = 0
+    """How often a revocation was put off since that report, to repeat the assignment first."""
+
+    def note_report(self, owned: Assignment | None) -> None:
+        """Remember what a heartbeat reports as owned, unless it omits that."""
+        if owned is not None:
+            held = self.position.held
+            self.reported = held if owned == held else owned & held  # the first saves memory
+            self.repetitions = 0
+
+    @property
+    def has_reported_assignment(self) -> bool:
+        """Whether the member has confirmed its current assignment by reporting it."""
+        return self.reported == self.position.assigned
+
+    def may_overlook(self, new: AssignmentPosition) -> bool:
+        """Return whether `new` revokes only partitions of which the member may never have heard.
+
+        It would then see no change, and so never report that it is rid of them. If they came with a
+        new epoch, it has heard of them, because its heartbeat has that epoch.
+        """
+        came_within_epoch = self.position.previous_epoch == self.position.epoch
+        return bool(new.revoked) and came_within_epoch and new.assigned == self.reported
 
     @property
     def deadline_us(self) -> int:

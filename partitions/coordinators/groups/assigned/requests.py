@@ -64,7 +64,7 @@ class HeartbeatAnswer:
     member_id: str
     epoch: int
     assigned: Assignment | None = None
-    """The member's partitions, or None if they have not changed."""
+    """The member's partitions, or None if it is known to have them."""
     next_ms: int = 0
     """The interval until the member's next heartbeat."""
 

@@ -11,9 +11,9 @@ from typing import ClassVar
 from partitions.coordinators.groups.assigned.assignors import Assignments, Assignor, Subscriber
 from partitions.coordinators.groups.assigned.group import WAITING_MS, AssignedGroup, TopicIdOf
 from partitions.coordinators.groups.assigned.members import (
-    NOTHING,
     AssignedMember,
     Assignment,
+    AssignmentPosition,
     MemberState,
     Subscription,
     TopicIdPartition,
@@ -52,6 +52,17 @@ class SubscriberGroup(AssignedGroup[Subscription, MemberHeartbeat, HeartbeatAnsw
         Clients do that when they join or after an error, when they may have missed a response, so
         the member is then sent its assignment again."""
 
+    @abstractmethod
+    def has_confirmed(
+        self,
+        member: AssignedMember[Subscription],
+        request: MemberHeartbeat,
+        before: AssignmentPosition,
+    ) -> bool:
+        """Return whether the member has shown that it knows `before`, its position when the request
+        arrived. Until then, every response repeats the assignment, because librdkafka sends no full
+        heartbeat after a timeout."""
+
     def heartbeat(self, now_us: int, request: MemberHeartbeat, topics: Topics) -> HeartbeatAnswer:
         member = self._sender(request)
         subscription = request.applied_to(self.blank if member is None else member.subscription)
@@ -60,19 +71,23 @@ class SubscriberGroup(AssignedGroup[Subscription, MemberHeartbeat, HeartbeatAnsw
             self._topics.match(pattern, topics)  # the last step that may refuse the request
             self._change(KeyKind.PATTERN, pattern)
             self._has_other_topics = True
-        before = NOTHING if member is None else member.position.assigned
+        before = AssignmentPosition() if member is None else member.position
         member = self.admit(now_us, request.member_id, member, subscription, request.owned, topics)
+        member.note_report(request.owned)
         position = member.position
-        tells = self.is_full(request) or position.assigned != before
-        waits = position.state is MemberState.UNRELEASED_PARTITIONS
-        interval_ms = self.settings.times(self.group_id).heartbeat_interval_ms
+        tells = (
+            self.is_full(request)
+            or position.assigned != before.assigned
+            or not self.has_confirmed(member, request, before)
+        )
+        waits_ms = [WAITING_MS] if position.state is MemberState.UNRELEASED_PARTITIONS else []
         if wait_ms := self.assignment_wait_ms(now_us):
-            interval_ms = min(interval_ms, wait_ms)
+            waits_ms.append(wait_ms)
         return HeartbeatAnswer(
             member.member_id,
             position.epoch,
             position.assigned if tells else None,
-            min(interval_ms, WAITING_MS) if waits else interval_ms,
+            self.heartbeat_interval_ms(waits_ms),
         )
 
     def leave(self, now_us: int, request: MemberHeartbeat) -> HeartbeatAnswer:

@@ -58,5 +58,13 @@ class ConsumerGroup(SubscriberGroup):
             request.rebalance_timeout_ms != -1 and subscribes and request.owned is not None
         )
 
+    def has_confirmed(
+        self,
+        member: AssignedMember[Subscription],
+        request: MemberHeartbeat,
+        before: AssignmentPosition,
+    ) -> bool:
+        return member.has_reported_assignment and request.owned in (None, before.assigned)
+
     def claims(self, member: AssignedMember[Subscription], partitions: Assignment) -> Assignment:
         return partitions

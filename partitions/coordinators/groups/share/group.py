@@ -17,6 +17,7 @@ from partitions.coordinators.groups.assigned.members import (
     NOTHING,
     AssignedMember,
     Assignment,
+    AssignmentPosition,
     Subscription,
     TopicIdPartition,
 )
@@ -121,6 +122,15 @@ class ShareGroup(SubscriberGroup):
     def is_full(self, request: MemberHeartbeat) -> bool:
         """The topics are the only field that a share group's heartbeat may omit as unchanged."""
         return request.topics is not None
+
+    def has_confirmed(
+        self,
+        member: AssignedMember[Subscription],
+        request: MemberHeartbeat,
+        before: AssignmentPosition,
+    ) -> bool:
+        """Members report no partitions, but learn their epoch together with their assignment."""
+        return request.epoch == before.epoch
 
     def claims(self, member: AssignedMember[Subscription], partitions: Assignment) -> Assignment:
         """Claim nothing, since other members may read the same partitions."""

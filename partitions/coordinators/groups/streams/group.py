@@ -71,8 +71,6 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         """The topology and the topics' hash from which `_plan` was computed; it is stale if either
         changes."""
         self._assessed = Assessed()
-        self._said: dict[str, Assignment] = {}
-        """The tasks that each member last reported to own, limited to those that it may hold."""
         self.offsets: dict[str, TaskOffsets] = {}
         """The last report of each member that this coordinator has heard. It is not stored."""
         self._delay_end_us: int | None = None
@@ -107,8 +105,7 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         member = self.admit(now_us, request.member_id, member, subscription, request.owned, topics)
         if is_first and request.endpoints_epoch == self._endpoints.epoch > 0:
             self._endpoints.changed()  # the previous coordinator gave that epoch to another table
-        if reported is not None:
-            self._said[member.member_id] = reported & member.position.held
+        member.note_report(reported)
         if request.shuts_down:
             self._stopped_by = self._stopped_by or member.member_id
         return self._answer(now_us, member, request, before)
@@ -144,7 +141,7 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         """
         if request.owned is not None or member is None:
             return
-        said, position = self._said.get(member.member_id, NOTHING), member.position
+        said, position = member.reported or NOTHING, member.position
         is_told = position.state is MemberState.UNREVOKED_PARTITIONS
         if is_told and said.isdisjoint(position.revoked):
             text = "the member has not reported that it revoked its tasks: it must rejoin"
@@ -158,10 +155,11 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         before: Assignment,
     ) -> StreamsAnswer:
         """Build the response to a heartbeat. It includes the member's tasks if they differ from
-        `before`, or if the member has reported its tasks, since it may have missed the last
-        response."""
+        `before`, or if the member may have missed a response: it reports its tasks now, or has not
+        reported the current ones yet."""
         position, endpoints = member.position, self._endpoints
-        tells = request.owned is not None or position.assigned != before
+        may_have_missed = request.owned is not None or not member.has_reported_assignment
+        tells = may_have_missed or position.assigned != before
         located = None
         if endpoints.epoch != request.endpoints_epoch:
             sizes = self._topics.sizes_by_name
@@ -215,14 +213,14 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         It is not shortened while source topics are missing, because clients give up on those after
         two intervals.
         """
-        interval_ms = self.settings.times(self.group_id).heartbeat_interval_ms
+        waits_ms = []
         if self._plan.missing or position.state is MemberState.UNRELEASED_PARTITIONS:
-            interval_ms = min(interval_ms, WAITING_MS)
+            waits_ms.append(WAITING_MS)
         elif self._delay_end_us is not None and self._plan.problem is None:
-            interval_ms = min(interval_ms, -(-(self._delay_end_us - now_us) // 1000))
+            waits_ms.append(-(-(self._delay_end_us - now_us) // 1000))
         if self._plan.problem is None and (wait_ms := self.assignment_wait_ms(now_us)):
-            interval_ms = min(interval_ms, wait_ms)
-        return interval_ms
+            waits_ms.append(wait_ms)
+        return self.heartbeat_interval_ms(waits_ms)
 
     def _statuses(self, member: AssignedMember[Instance]) -> Iterator[StreamsStatus]:
         instance = member.subscription
@@ -318,7 +316,6 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
             self._endpoints.changed()
 
     def on_removed(self, member: AssignedMember[Instance]) -> None:
-        self._said.pop(member.member_id, None)
         self.held_bytes -= self.offsets.pop(member.member_id, NO_OFFSETS).size
         if member.subscription.endpoint:
             self._endpoints.changed()

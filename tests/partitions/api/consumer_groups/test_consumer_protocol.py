@@ -86,8 +86,11 @@ def test_a_member_is_told_its_partitions_when_they_are_committed() -> None:
 
 def test_a_heartbeat_that_changes_nothing_writes_nothing() -> None:
     services, replica = coordinating(*consumer_group_records("new"))
-    ask(services, 68, 1, beat_request(1))  # notices partition 1
+    told = ask(services, 68, 1, beat_request(1)).assignment  # notices partition 1
     before = replica.end_offset
+    report = beat_request(2)
+    report.topic_partitions = told.topic_partitions
+    assert not Client(services).ask(68, 1, report).error_code
     answer = Client(services).ask(68, 1, beat_request(2))
     assert (answer.error_code, answer.assignment) == (0, None)
     assert replica.end_offset == before

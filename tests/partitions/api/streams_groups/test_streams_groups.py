@@ -75,7 +75,10 @@ def test_a_member_gets_its_tasks() -> None:
     assert [(ids.subtopology_id, ids.partitions) for ids in answer.active_tasks] == [("0", [0, 1])]
     assert (answer.standby_tasks, answer.warmup_tasks, answer.status) == ([], [], [])
     again = heartbeat(services, "app", "a", 2)
-    assert again.active_tasks is None
+    assert again.active_tasks == answer.active_tasks, "it has not reported them"
+    owned = {"active_tasks": answer.active_tasks, "standby_tasks": [], "warmup_tasks": []}
+    heartbeat(services, "app", "a", 2, **owned)
+    assert heartbeat(services, "app", "a", 2).active_tasks is None
     nothing: dict[str, Any] = {"active_tasks": [], "standby_tasks": [], "warmup_tasks": []}
     again = heartbeat(services, "app", "a", 2, **nothing)
     assert [ids.partitions for ids in again.active_tasks] == [[0, 1]], "it has not got them yet"

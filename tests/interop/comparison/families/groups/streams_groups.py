@@ -68,9 +68,7 @@ def one_member(random: Random, client: Client) -> None:
         client.call(HEARTBEAT, **random.choice(_heartbeats(client, who, joins)))
         _probe(random, client, who, topics)
     tasks = [{"subtopology_id": "0", "partitions": [0, 1]}] if is_ready else []
-    client.call(
-        HEARTBEAT, when="a member lists its tasks", **who | NO_TASKS | {"active_tasks": tasks}
-    )
+    client.call(HEARTBEAT, **who | NO_TASKS | {"active_tasks": tasks})
     if is_ready:
         tasks = [{"subtopology_id": "9", "partitions": [0]}]
         client.call(HEARTBEAT, when="an unknown task", **who | NO_TASKS | {"active_tasks": tasks})

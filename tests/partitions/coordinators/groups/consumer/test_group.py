@@ -84,7 +84,7 @@ def test_a_partition_moves_when_its_owner_has_given_it_up() -> None:
     assert asked.assigned is not None
     assert len(asked.assigned) == 2
     assert group.beat("b", 2).assigned is None, "the other has not answered"
-    assert group.beat("a", 1).assigned is None, "it still reads them all"
+    assert told(group.beat("a", 1)) == told(asked), "it still reads them all"
     assert group.beat("a", 1, owned=asked.assigned).epoch == 2
     assert group.beat("b", 2).assigned == group.t(0, 1, 2, 3) - asked.assigned
     assert group.group.state == "Stable"
@@ -93,7 +93,7 @@ def test_a_partition_moves_when_its_owner_has_given_it_up() -> None:
 def test_who_is_not_concerned_goes_on() -> None:
     group = Group()
     group.topics.set(u=1)
-    group.join("a", topics=("u",))
+    group.beat("a", 1, owned=group.join("a", topics=("u",)).assigned)
     group.join("b")
     group.join("c")
     assert group.beat("a", 1).assigned is None
@@ -240,7 +240,7 @@ def test_a_regular_expression_finds_new_topics_after_a_while() -> None:
     group = Group(partitions=1)
     refused(ErrorCode.INVALID_REGULAR_EXPRESSION, group.join, "a", topics=None, pattern="(")
     assert not group.group.members
-    group.join("a", topics=None, pattern="[tu]")
+    group.beat("a", 1, owned=group.join("a", topics=None, pattern="[tu]").assigned)
     group.topics.set(u=1, v=1)
     assert group.beat("a", 1).assigned is None
     group.topics.time_ms += 10_000
@@ -283,7 +283,7 @@ def test_a_new_coordinator_goes_on() -> None:
     assert not restored.has_changes
     group.group = restored
     group.now_us = SECOND_US
-    assert group.beat("b", 2).assigned is None
+    assert told(group.beat("b", 2)) == ("b", 2, group.t())
     assert not restored.has_changes, "the topics are the same as before"
 
 

@@ -45,7 +45,10 @@ JOIN_AGAIN = (
 
 
 class Client:
-    """A member: it reads what it was told to, and says in full what it reads after every error."""
+    """A member: it reads what it was told to, and says in full what it reads after every error.
+
+    Some are like librdkafka: they go on as before after a lost answer, without a full heartbeat.
+    """
 
     def __init__(self, name: str, random: Random, *, static: bool) -> None:
         self.member_id = name
@@ -53,6 +56,7 @@ class Client:
         self.topics = tuple(random.sample("abc", random.randint(1, 3)))
         self.pattern = random.choice(PATTERNS)
         self.slow = random.random() < 0.3
+        self.is_terse = random.random() < 0.5
         self.epoch = JOINS
         self.reads: Assignment = NOTHING
         self.told: Assignment = NOTHING
@@ -185,6 +189,7 @@ class World:
         if isinstance(client, ClassicClient):
             client.beat(self)
             return
+        said = client.said
         try:
             answer = self.group.heartbeat(self.now_us, client.request(), self.topics)
         except KafkaError as error:
@@ -193,11 +198,15 @@ class World:
             client.stop()
             return
         client.heard_us = self.now_us
-        if not self.write() or self.random.random() < self.faults:
-            client.says_all = True  # it got no answer
+        if not self.write():
+            client.says_all = True
+            return
+        if self.random.random() < 4 * self.faults:  # it got no answer
+            client.says_all |= not client.is_terse
+            client.said = said
             return
         client.epoch, client.says_all = answer.epoch, False
-        if answer.assigned is not None:
+        if answer.assigned not in (None, client.told):
             client.told, client.said = answer.assigned, None
             client.reads = client.reads & client.told if client.slow else client.told
         else:
@@ -295,6 +304,7 @@ def restart_without_members(group: ConsumerGroup) -> None:
 
 
 MISTAKES = {
+    "an assignment is sent only once": (ConsumerGroup, "has_confirmed", lambda *_: True),
     "fenced members lose their partitions at once": (
         ConsumerGroup,
         "_restart_epochs",

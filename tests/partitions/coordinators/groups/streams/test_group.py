@@ -94,7 +94,7 @@ def test_a_member_that_lost_the_answer_is_told_again() -> None:
     group.join("b")
     kept = group.beat("a", 2).assigned
     assert kept is not None and len(kept) == 2
-    assert group.beat("a", 2).assigned is None
+    assert group.beat("a", 2).assigned == kept
     assert group.beat("a", 2, owned=everything).assigned == kept
 
 
@@ -195,7 +195,7 @@ def test_tasks_that_a_member_cannot_have_are_not_remembered() -> None:
     group = Group()
     group.join("a")
     group.beat("a", 2, owned=active("0", *range(1000)))
-    assert group.group._said["a"] == active("0", 0, 1)
+    assert group.group.members["a"].reported == active("0", 0, 1)
 
 
 def test_a_topic_that_is_named_twice_is_located_once() -> None:

@@ -121,7 +121,7 @@ class World:
             return
         self.topics.set(**{topic.name: topic.partitions for topic in answer.missing})
         client.epoch = answer.epoch
-        if answer.assigned is not None:
+        if answer.assigned not in (None, client.told):
             client.told = answer.assigned
             client.has = client.has & client.told if client.slow else client.told
         else:
