@@ -286,7 +286,7 @@ class PermissionOn(Enum):
     """The topic whose name is the setting's value."""
 
 
-class Permission(NamedTuple):
+class SettingPermission(NamedTuple):
     """A permission that a client needs in order to give a setting."""
 
     any_of: tuple[str, ...]
@@ -336,7 +336,7 @@ class ConfigDef:
     side_effects: bool = False
     """True if the setting makes a cluster contact other systems, or move or delete something.
     Restores and mirrors only copy such a setting on request."""
-    permissions: tuple[Permission, ...] = ()
+    permissions: tuple[SettingPermission, ...] = ()
     """What a client needs besides the permission to create or change the topic or group, because
     the setting makes brokers read or write other data on its behalf."""
     read_only: bool = False

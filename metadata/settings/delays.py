@@ -7,9 +7,9 @@ from typing import Final
 from metadata.settings.definition import (
     ConfigDef,
     Pattern,
-    Permission,
     PermissionOn,
     Scope,
+    SettingPermission,
     int64,
     string,
 )
@@ -60,8 +60,8 @@ DELAYS: Final[tuple[ConfigDef, ...]] = (
         dynamic=True,
         kafka=False,
         permissions=(
-            Permission(("READ",), PermissionOn.OWNER),
-            Permission(("WRITE",), PermissionOn.NAMED_TOPIC),
+            SettingPermission(("READ",), PermissionOn.OWNER),
+            SettingPermission(("WRITE",), PermissionOn.NAMED_TOPIC),
         ),
     ),
 )

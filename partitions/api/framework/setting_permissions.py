@@ -9,17 +9,18 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from metadata.cluster.acls import AclOperation
 from metadata.cluster.decisions.delays import target_of
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import ConfigResource, ConfigResourceType
-from metadata.settings.definition import Permission, PermissionOn
+from metadata.settings.definition import PermissionOn, SettingPermission
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.table import TOPIC_CONFIGS, every_group_config
 from partitions.api.framework.authorization import REFUSALS
 from partitions.api.framework.context import RequestContext
 from partitions.api.framework.services import BaseServices
 from partitions.errors import KafkaError
-from partitions.security import CLUSTER, Operation, Resource, ResourceKind, topic_resource
+from partitions.security import CLUSTER, Resource, ResourceKind, topic_resource
 
 _NAME_CHARACTERS_MAX = 249
 
@@ -58,7 +59,7 @@ def _stored(image: MetadataImage, owner: Resource) -> Mapping[str, str]:
     return stored
 
 
-def _resource(permission: Permission, owner: Resource, value: str) -> Resource:
+def _resource(permission: SettingPermission, owner: Resource, value: str) -> Resource:
     if permission.on is PermissionOn.NAMED_TOPIC:
         return topic_resource(value)
     return CLUSTER if permission.on is PermissionOn.CLUSTER else owner
@@ -68,10 +69,10 @@ def _require(
     services: BaseServices,
     context: RequestContext,
     setting: str,
-    permission: Permission,
+    permission: SettingPermission,
     resource: Resource,
 ) -> None:
-    operations = [Operation[name] for name in permission.any_of]
+    operations = [AclOperation[name] for name in permission.any_of]
     if any(services.access.is_allowed(context, each, resource) for each in operations):
         return
     services.access.audit.refused(context, operations[0], resource)

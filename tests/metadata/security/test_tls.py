@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 import trio
+import trustme
 from structlog.testing import capture_logs
 
 import metadata
@@ -25,6 +26,7 @@ from metadata.store.bootstrap import IS_NEEDED
 from raftlog import free_ports
 from raftlog.addresses import split
 from raftlog.host import TrioReactor
+from raftlog.host.tls_context import refresh
 from raftlog.types import ReplicaId
 from tests.metadata.security.certificates import Certificates
 from tests.waiting import until
@@ -200,6 +202,17 @@ async def test_files_that_cannot_be_used_are_named(
     with pytest.raises(metadata.Misconfigured, match=problem):
         async with metadata.open(tmp_path / "m", where[0], where, tls=tls):
             pass
+
+
+def test_a_members_port_keeps_the_addresses_of_its_clients(certificates):
+    tls = certificates.client("no-member")  # so that only clients can object
+    protection = Protection.of_member("", "", tls)
+    leaf = trustme.CA().issue_cert("localhost")
+    leaf.cert_chain_pems[0].write_to_path(tls.cert_file)
+    leaf.private_key_pem.write_to_path(tls.key_file)
+    refresh(protection.followed)
+    assert "not valid for" in protection.accepting.problem
+    assert "127.0.0.1" in protection.accepting.problem
 
 
 async def test_etcds_api_serves_no_certificate_that_members_refuse(

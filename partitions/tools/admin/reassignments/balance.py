@@ -107,17 +107,7 @@ async def with_factor(
     """Plan `factor` replicas for each of the `chosen` partitions. Fail if brokers are lacking."""
     seen = await ask_all(client)
     found = situation(there, seen, {}, 0)
-    # Metadata still shows the replicas of a broker that has only just failed as in sync.
-    silent = there.nodes.keys() - seen.keys() if seen else set()
-    loads = dict(found.partitions)
-    for topic in (await metadata(client)).topics:
-        for part in topic.partitions:
-            if (partition := (topic.name or "", part.partition_index)) in loads:
-                nodes = loads[partition].replicas
-                loads[partition] = loads[partition]._replace(
-                    offline=tuple([x for x in nodes if x in part.offline_replicas or x in silent]),
-                    behind=tuple([x for x in nodes if x not in part.isr_nodes]),
-                )
+    loads = await _with_faults(client, found.partitions, seen)
     changes = resize(found.members, loads, chosen, factor)
     plan = {each: [*changes.get(each, there.replicas[each])] for each in chosen}
     for (topic, number), nodes in plan.items():
@@ -127,6 +117,27 @@ async def with_factor(
                 "is running, is not drained and has space; nothing was moved"
             )
     return plan
+
+
+async def _with_faults(
+    client: Client, loads: Mapping[TopicAndPartition, Load], seen: Mapping[int, Seen]
+) -> dict[TopicAndPartition, Load]:
+    """Add to each partition which of its replicas are offline or behind.
+
+    A broker that has only just failed is still in sync for Metadata. So one that is missing from
+    `seen` counts as offline, unless all are, as when the user may not ask them.
+    """
+    found = dict(loads)
+    for topic in (await metadata(client)).topics:
+        for part in topic.partitions:
+            if (partition := (topic.name or "", part.partition_index)) in loads:
+                nodes = loads[partition].replicas
+                silent = [node for node in nodes if seen and node not in seen]
+                found[partition] = loads[partition]._replace(
+                    offline=(*part.offline_replicas, *silent),
+                    behind=tuple([node for node in nodes if node not in part.isr_nodes]),
+                )
+    return found
 
 
 async def require_space(
