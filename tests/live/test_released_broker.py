@@ -8,6 +8,8 @@ import time
 import pytest
 
 from cli.exits import ExitCode
+from partitions.coordinators.groups.share import state_records
+from partitions.records import iter_records, split_batches
 from tests.live import cluster as live
 from tests.live.conftest import Command, command
 from tests.live.waiting import wait_for
@@ -121,3 +123,49 @@ def test_brokers_are_re_replicated_and_leave_under_a_controller_without_pending_
         assert replicas_after("broker replace 3 --with 4") == {1, 2, 4}
         quorate.succeeds("topic", "reassign", "t", "--brokers", "1,2")
         assert replicas_after("broker decommission 2") == {1, 4}
+
+
+@pytest.mark.live
+@pytest.mark.soak
+@pytest.mark.usefixtures("short_sessions")
+def test_leaders_of_0_9_0_go_on_when_their_coordinator_restarts_a_queues_epoch(
+    tmp_path, monkeypatch
+):
+    former = released_code("d95f8d78", tmp_path / "former")
+    source = former / "partitions/coordinators/groups/share/state_coordinator.py"
+    young, old = "(0, now_ms) if", f"({state_records.EPOCH_RESTART - 12}, now_ms) if"
+    source.write_text(source.read_text().replace(young, old))
+    monkeypatch.setattr(live, "ROOT", former)
+    for setting in ("NUM_PARTITIONS", "REPLICATION_FACTOR"):
+        monkeypatch.setenv(f"QUORATE_SHARE_COORDINATOR_STATE_TOPIC_{setting}", "1")
+    with live.running(tmp_path / "cluster", nodes=3) as cluster:
+        cluster.wait_ready()
+        quorate = Command(cluster)
+
+        def state_epochs_after(messages):
+            for partition in range(3):
+                jobs = [f"{partition}-{number}" for number in messages]
+                quorate.succeeds(
+                    "produce", "jobs", f"-p{partition}", stdin="\n".join(jobs).encode()
+                )
+            work = "queue", "work", "jobs", "-b", cluster.bootstrap, "--until-end"
+            printed = quorate.succeeds(*work, "--", "sh", "-c", "cat; echo")
+            assert {*printed.split()} == {f"{p}-{n}" for p in range(3) for n in messages}
+            (log,) = cluster.root.glob("data/*/data/partitions/*__share_group_state-0/*.log")
+            records = [
+                r for _, batch in split_batches(log.read_bytes()) for r in iter_records(batch)
+            ]
+            states = dict(state_records.decode(each.key, each.value) for each in records)
+            return [each.state_epoch for each in states.values()]
+
+        quorate.succeeds("queue", "create", "jobs", "-p3")
+        before = state_epochs_after(range(1))
+        (folder,) = cluster.root.glob("data/*/data/partitions/*__share_group_state-0")
+        coordinator = int(folder.parents[2].name.removeprefix("broker-"))
+        released = {"PYTHONPATH": str(former), "PYTHONSAFEPATH": "1"}
+        for code, messages in (None, range(1, 21)), (released, range(21, 24)):
+            cluster.terminate(coordinator)
+            cluster.start(coordinator, code)
+            cluster.wait_ready()
+            assert state_epochs_after(messages) == [epoch + 1 for epoch in before]
+        assert all(live.exists(each.pid) for each in cluster.brokers.values())
