@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
+from partitions.coordinators.groups.assigned import group as assigned_group
+from partitions.coordinators.groups.classic import rebalance
 from partitions.coordinators.groups.classic.group import ClassicGroup
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
 from partitions.coordinators.groups.coordinator import GroupCoordinator
@@ -71,3 +73,10 @@ def know_topics_by_name_alone(patch: Patch) -> None:
     """Plant a bug: until its tombstone is written, a deleted topic's offset is returned for a new
     topic of the same name."""
     patch.setattr(GroupCoordinator, "is_of_deleted_topic", lambda self, topic, offset: False)
+
+
+@mutant()
+def use_up_the_group_epoch(patch: Patch) -> None:
+    """Plant a bug: a group's epoch or generation never starts again, so it outgrows its 32 bits."""
+    for module in assigned_group, rebalance:
+        patch.setattr(module, "must_restart", lambda epoch, is_empty: False)

@@ -32,6 +32,8 @@ own fetch."""
 IN_FLIGHT_MAX: Final = 5
 """A producer has at most this many batches in flight, because brokers remember no more for
 duplicate detection."""
+SEQUENCES: Final = 2**31
+"""A producer's sequence numbers wrap to 0 at this value."""
 ONCE_US: Final = 1
 """Producers that are not idempotent retry a request for only this many microseconds, which means
 never: a retry could write a duplicate."""
@@ -72,6 +74,10 @@ class QueueClient:
         self._identity = ProducerIdentity()
         self._sequences = dict.fromkeys(range(PARTITIONS), 0)
         self._keys: list[int] = []
+
+    def begin_sequences_at(self, sequence: int) -> None:
+        """Choose the first sequence number, as a producer may that no partition knows yet."""
+        self._sequences = dict.fromkeys(range(PARTITIONS), sequence)
 
     def _new_producer(self, number: int) -> SimClient:
         return self._cluster.client()
@@ -169,7 +175,7 @@ class QueueClient:
 
     def _batch(self, key: int, values: list[int]) -> bytes:
         sequence = self._sequences[key] if self._idempotent else -1
-        self._sequences[key] += len(values)
+        self._sequences[key] = (self._sequences[key] + len(values)) % SEQUENCES
         return self._timestamps.finish(
             build_batch(
                 [Record(value=b"%d" % value + self._padding()) for value in values],

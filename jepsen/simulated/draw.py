@@ -162,6 +162,8 @@ class Draw(NamedTuple):
     """The bandwidth of each link while the faults run; 0 is unlimited."""
     disk_bytes_per_s: int = 0
     """Unless 0, the run includes a cluster whose disks have this throughput, and are saturated."""
+    is_old: bool = False
+    """If True, epochs and sequence numbers start just below their ends."""
 
 
 def draw(seed: int) -> Draw:
@@ -221,6 +223,7 @@ def draw(seed: int) -> Draw:
         has_late_retry=Random(f"late retry/{seed}").random() < 0.4,
         link_bytes_per_s=Random(f"links/{seed}").choice(LINK_BYTES_PER_S),
         disk_bytes_per_s=Random(f"disks/{seed}").choice(DISK_BYTES_PER_S),
+        is_old=Random(f"age/{seed}").random() < 0.25,
     )
 
 

@@ -174,6 +174,10 @@ class SimulatedRun:
         if self._scenario.prepare is not None:
             await self._scenario.prepare(self.context)
 
+    async def _age(self) -> None:
+        """Do nothing. A subclass may change the cluster's stored state here, when all topics exist
+        and no client has started."""
+
     async def _after_reads(self) -> None:
         """Do nothing. A subclass may add steps here, after the final reads and before the replicas
         are compared."""
@@ -187,6 +191,7 @@ class SimulatedRun:
         configs |= COMPACTED if self._compacted else {}
         configs |= tiering.CONFIGS if self._plan.is_tiered else {}
         await cluster.client().create_topic(TOPIC, PARTITIONS, REPLICAS, configs)
+        await self._age()
         while any(cluster.leader(TOPIC, n) is None for n in range(PARTITIONS)):
             await cluster.sleep(US // 50)
         if self._plan.is_tiered:

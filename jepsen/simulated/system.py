@@ -103,6 +103,8 @@ class SimSystem:
         """If True, the share group's topic is compacted, so `ShareClient` gives its records
         keys."""
         self.share_partitions = PARTITION_OF_KEY
+        self.first_sequence = 0
+        """Each new `QueueClient` begins at this sequence number, unless it is transactional."""
         self._padding_bytes_max = padding_bytes_max
         self._queues: dict[int, QueueClient] = {}
 
@@ -136,6 +138,7 @@ class SimSystem:
         """Create a client that sends and polls records. It continues to read where the previous
         client with the same number stopped."""
         made = client(self.cluster, number, self._padding_bytes_max, self._queues.get(number))
+        made.begin_sequences_at(self.first_sequence)
         self._queues[number] = made
         self.links.add(*made.addresses)
         return made

@@ -10,7 +10,7 @@ the checks find.
 
 - During the storm: `ledgers` writes to topics with random features, `delay_topics` disturbs their
   delay topics, and `queues` runs a share group with dead letters. `watches` inspects the brokers'
-  internal state.
+  internal state. `old_groups` runs groups whose counters `old_age` has moved close to their ends.
 - What operators run: `commands` checks health and moves replicas, `recovering` forces a recovery,
   and `stop_hooks` asks whether brokers may stop. `copying` mirrors the cluster and `backups` backs
   it up; `copied_state` and `promoted_side` check the copies.

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.starts import any_call
 from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.swarm.old_groups import OldGroups
 from partitions.api.transactions import end_txn
 from partitions.broker.rewound import START_AGAIN
 from partitions.client import ClientError
@@ -126,6 +127,9 @@ class RestoreDraw(NamedTuple):
     """The number of transactional producers that keep committing until the first snapshot."""
     gap_us: int = 2 * US
     """The upper limit of the pause before each snapshot."""
+    is_old: bool = False
+    """If True, the epochs of groups, of a queue and of the producers end around the restore. This
+    needs `is_prepared`."""
 
     @classmethod
     def draw(cls, random: Random) -> RestoreDraw:
@@ -169,16 +173,22 @@ class RestoreScript(_Story):
         super().__init__(cluster, random)
         self._draw = draw
         self._snapshots: dict[int, VirtualDisk] = {}
+        self._old = OldGroups(cluster, Random(f"old groups/{seed}")) if draw.is_old else None
+        self._is_restored = False
 
     def run(self, findings: Findings) -> None:
         """Restore a simulated cluster from disk snapshots, and raise Violation if it loses a write,
         its replicas differ, or a broker exits when it should not."""
         self.cluster.start()
-        self.cluster.run(self._story(), limit_us=LIMIT_US)
+        self.cluster.run(self._story(findings), limit_us=LIMIT_US)
         findings.checked["restores" if self._draw.is_prepared else "unannounced restores"] += 1
 
-    async def _story(self) -> None:
+    async def _story(self, findings: Findings) -> None:
         await self._begin({"segment.bytes": "1024"})
+        tasks = []
+        if self._old is not None:
+            await self._old.create({}, [f"p{n}" for n in range(self._draw.producers)])
+            tasks = [*map(self.cluster.spawn, self._old.activities(lambda: self._is_restored))]
         await self._take_snapshots()
         for node, disk in self._snapshots.items():
             broker = self.cluster.brokers[node]
@@ -188,6 +198,12 @@ class RestoreScript(_Story):
         self.cluster.world.rewind()
         if self._draw.is_prepared:
             await self._restore_as_the_manual_says()
+            self._is_restored = True
+            for task in tasks:
+                await task
+            if self._old is not None:
+                await self._old.check(findings, is_restored=True)
+            await self._check_restored()
             return
         for broker in self.cluster.brokers.values():
             for name in {"old-copy", "peer-rounds"} & {*broker.disk.listdir("")}:
@@ -311,6 +327,9 @@ class RestoreScript(_Story):
                 "the restored brokers do not all run and register in time; these brokers have "
                 f"exited: {cluster.world.endings}",
             )
+
+    async def _check_restored(self) -> None:
+        cluster = self.cluster
         await self._write(TOPIC)
         await settle(cluster, TOPIC, PARTITIONS)
         await until(

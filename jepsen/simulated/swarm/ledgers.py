@@ -17,6 +17,7 @@ from typing import Final
 
 from jepsen.faults.clocks import JUMP_S
 from jepsen.histories.operation import FAIL, INFO, OK
+from jepsen.simulated.client import SEQUENCES
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.draw import FEATURES
 from jepsen.simulated.swarm.delay_topics import SIZE_LIMIT, DelayTopicKeeper, waiting_in
@@ -81,6 +82,8 @@ class Ledger:
         self.keeper: DelayTopicKeeper | None = None
         self._sent: list[_Sent] = []
         self._value_bytes_max = random.choice((20, 300, 2500))
+        self.first_sequence = 0
+        """Each new producer begins at this sequence number, unless it is transactional."""
         self._identity, self._sequence = ProducerIdentity(), 0
 
     async def create(self, client: SimClient) -> None:
@@ -139,7 +142,7 @@ class Ledger:
         return "clock" in self._context.planned
 
     def _producer(self) -> SimClient:
-        self._identity, self._sequence = ProducerIdentity(), 0
+        self._identity, self._sequence = ProducerIdentity(), self.first_sequence
         client = self._cluster.client()
         if "transactions" in self.features:
             client = self._cluster.transactional_producer(self.name, timeout_ms=3000)
@@ -196,7 +199,7 @@ class Ledger:
             codec=self._random.choice((Codec.NONE, Codec.NONE, *Codec)),
         )
         base = await client.produce(self._entrance, 0, bytes(batch))
-        self._sequence += len(sent)
+        self._sequence = (self._sequence + len(sent)) % SEQUENCES
         for offset, each in enumerate(sent, base):
             each.offset = offset
 

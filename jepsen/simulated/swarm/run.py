@@ -24,7 +24,15 @@ from jepsen.simulated.draw import (
 )
 from jepsen.simulated.plan import SimulationPlan
 from jepsen.simulated.run import LIMIT_US, REPLICAS, SimulatedRun
-from jepsen.simulated.swarm import commands, lone_faults, recovering, retries, staging, stop_hooks
+from jepsen.simulated.swarm import (
+    commands,
+    lone_faults,
+    queues,
+    recovering,
+    retries,
+    staging,
+    stop_hooks,
+)
 from jepsen.simulated.swarm.backups import Backups
 from jepsen.simulated.swarm.copying import Copying, Mirroring
 from jepsen.simulated.swarm.findings import Findings
@@ -32,6 +40,8 @@ from jepsen.simulated.swarm.groups import DeletionDraw, Deletions, FullDisks, Fu
 from jepsen.simulated.swarm.healing import Healing
 from jepsen.simulated.swarm.histories import CloneScript, RestoreDraw, RestoreScript
 from jepsen.simulated.swarm.ledgers import Ledger
+from jepsen.simulated.swarm.old_age import INT32_MAX, near_end
+from jepsen.simulated.swarm.old_groups import OldGroups
 from jepsen.simulated.swarm.queues import DrawnQueue
 from jepsen.simulated.swarm.sick_brokers import SickBrokers, SicknessDraw
 from jepsen.simulated.swarm.slow_clients import CrowdDraw, SlowClients
@@ -93,6 +103,7 @@ class SwarmRun(SimulatedRun):
             self._queue = DrawnQueue(
                 context, draw.dead_letter_topic, plan.random("queue"), self._findings
             )
+        self._old = OldGroups(self.cluster, plan.random("old groups")) if draw.is_old else None
         RedundancyWatch(self.cluster)
 
     def _settings(self) -> dict[str, str]:
@@ -130,6 +141,7 @@ class SwarmRun(SimulatedRun):
             StopScript(seed, random("stop")).run(self._findings)
         if "restore" in self._draw.activities:
             restore = RestoreDraw.draw(random("restore's draw"))
+            restore = restore._replace(is_old=self._draw.is_old and restore.is_prepared)
             RestoreScript(seed, random("restore"), restore, settings).run(self._findings)
         if "clone" in self._draw.activities:
             CloneScript(seed, random("clone"), settings).run(self._findings)
@@ -169,6 +181,23 @@ class SwarmRun(SimulatedRun):
         if self._copying is not None:
             await self._copying.prepare()
 
+    async def _age(self) -> None:
+        if self._old is None:
+            return
+        shared: dict[str, list[tuple[str, int]]] = {}
+        if "share" in self._sides:
+            shared["jepsen-share"] = [*self._system.share_partitions.values()]
+        if self._queue is not None:
+            shared[queues.GROUP] = [(queues.TOPIC, 0)]
+        names = [each.name for each in self._ledgers if "transactions" in each.features]
+        if self.context.workload.client == "txn":
+            names += [f"client-{number}" for number in range(1, self.context.pool.size, 2)]
+        await self._old.create(shared, names)
+        random = self._plan.random("sequences")
+        self._system.first_sequence = near_end(random, INT32_MAX)
+        for ledger in self._ledgers:
+            ledger.first_sequence = near_end(random, INT32_MAX)
+
     def _activities(self) -> Iterator[Coroutine[Any, Any, None]]:
         yield from super()._activities()
         context, random, drawn = self.context, self._plan.random, self._draw.activities
@@ -176,6 +205,8 @@ class SwarmRun(SimulatedRun):
         yield from (ledger.keeper.work() for ledger in self._ledgers if ledger.keeper)
         if self._queue is not None:
             yield from (self._queue.work(), self._queue.replay())
+        if self._old is not None:
+            yield from self._old.activities(lambda: context.healed)
         if "operators" in drawn:
             yield operator.administer(context, random("operators"), count=2)
         if "moves" in drawn:
@@ -215,6 +246,8 @@ class SwarmRun(SimulatedRun):
         self.context.check_processes()
         if self._queue is not None:
             await self._queue.check()
+        if self._old is not None:
+            await self._old.check(findings)
         if draw.lone_faults or "refill" in draw.activities:
             await cluster.client().create_topic(lone_faults.TOPIC, lone_faults.PARTITIONS, REPLICAS)
         for topic in commands.newest_image(cluster).topics.values():

@@ -74,6 +74,7 @@ def test_every_workload_fault_and_pair_of_features_is_drawn():
         tables.SLOW_CLIENTS,
     }
     assert sum(each.has_late_retry for each in draws) > len(draws) / 3
+    assert sum(each.is_old for each in draws) > len(draws) / 5
     pairs = {(a, b) for each in draws for own in each.ledgers for a in own for b in own}
     for one, feature in tables.FEATURES.items():
         for other, theirs in tables.FEATURES.items():
@@ -247,6 +248,21 @@ def test_the_promoted_side_is_checked(monkeypatch):
     assert list(verdict.anomalies) == ["changed-after-promotion"]
 
 
+@pytest.mark.sim
+@pytest.mark.guard
+def test_counters_end_amid_failovers_and_a_restore():
+    given = Draw(
+        workload="txn",
+        sides=("share",),
+        activities=("restore",),
+        steps=(ScheduledFault(0.5, "kill:one coordinator", 0.5),),
+        is_old=True,
+    )
+    verdict = simulate(plan_of(2, given)).verdict
+    assert verdict.valid, verdict.anomalies
+    assert verdict.figures[CHECKED]["restarted group epochs"] > 4, "in both clusters"
+
+
 SHOWN_BY = {
     "full-disks-are-healthy": Draw(lone_faults=("disks-small",)),
     "killed-refill-drops-replica": Draw(activities=("refill",)),
@@ -291,6 +307,11 @@ CAUGHT_BY = {
         "early-deletion",
     ),
     "let-the-wal-grow": (Draw(lone_faults=("flood",)), "unbounded-wal"),
+    "use-up-the-snapshot-epoch": (Draw(sides=("share",), is_old=True), "error"),
+    "use-up-the-group-epoch": (
+        Draw(steps=(ScheduledFault(4, "kill:one 1", 0.2),), is_old=True),
+        "error",
+    ),
     "believe-any-accuser": (Draw(lone_faults=("drill",)), "ended"),
     "drop-voters-for-silent-successors": (
         Draw(activities=("moves",), brokers=4, steps=KILLS),
