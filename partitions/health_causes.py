@@ -16,6 +16,7 @@ class HealthCause(Enum):
     WRITES_REFUSED = "writes_refused"
     NO_GROUPS = "no_group_coordinator"
     NO_COORDINATOR = "no_other_coordinator"
+    COORDINATOR_FAILED = "coordinator_failed"
     DISK_FULL = "disk_full"
     SHARED_ADDRESS = "shared_address"
     RACK = "majority_in_one_rack"
@@ -47,7 +48,9 @@ class HealthCause(Enum):
     COMPACTION_FAILS = "compaction_fails"
 
 
-OUTAGES = frozenset({HealthCause.WRITES_REFUSED, HealthCause.NO_GROUPS})
+OUTAGES = frozenset(
+    {HealthCause.WRITES_REFUSED, HealthCause.NO_GROUPS, HealthCause.COORDINATOR_FAILED}
+)
 """A warning with one of these causes makes the cluster's health `unavailable`."""
 DEGRADATIONS = frozenset(
     {

@@ -6,6 +6,9 @@ ends. So new code in these modules is protected automatically, and no caller can
 Any other exception is *contained*: it is counted, logged once, and shown in health reports for
 `RECENT_US`.
 
+The one exception is state that can be thrown away and built again, such as a coordinator's. Its
+modules are declared `discardable`, and do not count for a caller that does throw it away.
+
 A *place* is a label for where an exception was caught, such as "request Produce".
 
 Nothing here runs until something is raised.
@@ -150,6 +153,7 @@ class Boundary:
         self._fatal = fatal
         self._places: dict[str, _Place] = {}
         self._protected: tuple[str, ...] = ()
+        self._discardable: tuple[str, ...] = ()
         self._deliberate: tuple[type[Exception], ...] = (
             errors.RaftError,
             errors.WouldBlock,
@@ -163,6 +167,14 @@ class Boundary:
         functions marked `only_reads`."""
         self._protected += tuple([f"{module}." for module in modules])
 
+    def discardable(self, *modules: str) -> None:
+        """Declare protected modules or packages whose state can be thrown away and built again. An
+        exception may pass through them if its catcher does that (`discards_state` of `contain`).
+
+        Within them, whatever a function marked `only_reads` calls is trusted to only read too.
+        """
+        self._discardable += tuple([f"{module}." for module in modules])
+
     def deliberate(self, *kinds: type[Exception]) -> None:
         """Declare exception types that are part of normal operation, even when they come from a
         module in which unexpected exceptions are fatal (see `protect`).
@@ -172,15 +184,15 @@ class Boundary:
         """
         self._deliberate += kinds
 
-    def contain(self, place: str, error: Exception) -> bool:
+    def contain(self, place: str, error: Exception, *, discards_state: bool = False) -> bool:
         """Handle an unexpected exception that was caught at `place`: log and count it, or end the
         process if it is fatal (see `is_fatal`).
 
         `place`, such as "request Produce", becomes a metric's label, so it must not include names
-        of topics or clients. If the result is True, abandon the request or task, and continue. If
-        it is False, the process is ending, so send no response.
+        that users choose. If the result is True, abandon the request or task, and continue. If it
+        is False, the process is ending, so send no response.
         """
-        is_fatal = self.is_fatal(error)
+        is_fatal = self.is_fatal(error, discards_state=discards_state)
         is_expected = not is_fatal and _tell_watchers(place, error)
         if is_fatal or (self.strict and not is_expected):
             self._fatal(error)
@@ -217,12 +229,12 @@ class Boundary:
             for place, known in sorted(self._places.items())
         ]
 
-    def is_fatal(self, error: BaseException) -> bool:
+    def is_fatal(self, error: BaseException, *, discards_state: bool = False) -> bool:
         """Return whether `error` must end the process: it is a failed disk write, or has passed
         through a module whose state it may have left half changed (see `protect`).
 
         The exceptions that it wraps are checked too, so raising another one in their place hides
-        nothing.
+        nothing. With `discards_state`, the `discardable` modules do not count.
         """
         waiting, seen = [error], {id(error)}
         while waiting:
@@ -230,7 +242,7 @@ class Boundary:
             if isinstance(each, errors.DiskFailed):
                 return True
             is_handled = each is not error and isinstance(each, self._deliberate)
-            if not is_handled and self._has_crossed(each):
+            if not is_handled and self._has_crossed(each, discards_state):
                 return True
             members = each.exceptions if isinstance(each, BaseExceptionGroup) else ()
             for inner in (each.__cause__, None if is_handled else each.__context__, *members):
@@ -239,14 +251,22 @@ class Boundary:
                     waiting.append(inner)
         return False
 
-    def _has_crossed(self, error: BaseException) -> bool:
+    def _has_crossed(self, error: BaseException, discards_state: bool) -> bool:
         frames = _frames(error)
         if isinstance(error, OSError) and any(function in _WRITES for _, function, _ in frames):
             return True
         if isinstance(error, _REFUSALS):
             while frames and frames[-1][0].startswith(_REFUSERS):
                 frames.pop()
-        return any(self._is_protected(module, function) for module, function, _ in frames)
+        is_harmless = discards_state
+        for module, function, _ in frames:
+            if module.startswith(self._discardable):
+                is_harmless = is_harmless or is_marked(module[:-1], function)
+                if is_harmless:
+                    continue
+            if self._is_protected(module, function):
+                return True
+        return False
 
     def _is_protected(self, module: str, function: str) -> bool:
         return module.startswith(self._protected) and not is_marked(module[:-1], function)

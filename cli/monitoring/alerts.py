@@ -219,6 +219,16 @@ BROKERS: Final = (
         "warnings",
     ),
     Alert(
+        "QuorateCoordinatorFailing",
+        CRITICAL,
+        # The partition moves from broker to broker, and may work for a while in between.
+        "max by (job, topic, partition) (max_over_time(quorate_coordinator_failed{}[2m])) > 0",
+        "3m",
+        f"The coordinator of {{{{ $labels.topic }}}}-{{{{ $labels.partition }}}} in {_JOB} "
+        "keeps failing.",
+        "a-coordinator-has-failed",
+    ),
+    Alert(
         "QuorateHealthWarning",
         WARNING,
         f'sum by (job, cause) (quorate_health_warnings{{cause!~"{_WITH_OWN_ALERT}"}}) > 0',

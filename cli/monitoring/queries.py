@@ -12,7 +12,7 @@ from typing import Final
 BROKER: Final = "instance, broker"
 """Queries group by these two Prometheus labels to get one series per broker. `instance` alone is
 not enough, because several brokers on one machine can share a metrics port."""
-OUTAGES: Final = "writes_refused|no_group_coordinator|shared_address"
+OUTAGES: Final = "writes_refused|no_group_coordinator|coordinator_failed|shared_address"
 """The causes of `quorate_health_warnings` that mean that clients' requests fail."""
 
 

@@ -91,6 +91,7 @@ from partitions.replicas.draining.slow_disk import SlowDisk
 from partitions.replicas.draining.step_down import StepDowns
 from partitions.replicas.isr import IsrTracker
 from partitions.replicas.manager import ReplicaManager
+from partitions.replicas.new_term import start_new_term
 from partitions.replicas.reassignment import Reassignments
 from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.startup import PartitionKeeper
@@ -372,6 +373,8 @@ class Broker:
         manager.on_assignment = self._reassignments.update
         self._assigned.on_delay_replica = self.delay_partitions.open
         manager.files.tables.on_damage = self.upkeep.tables.repair
+        for coordinators in self.services.coordinators.all:
+            coordinators.start_new_term = lambda group: start_new_term(engine, engine.groups[group])
 
     def _make_services(self, budget_bytes: int) -> BrokerServices:
         reactor, live, image, control = self.engine.reactor, self.live, self._image, self.control
@@ -587,6 +590,7 @@ class Broker:
             *outages.of_blocked(self.me.node, stuck, self.manager.replicas),
             *outages.of_minimums(replicas, self._isr),
             *(outages.of_coordinators(image, self.live.integer) if self.registered else ()),
+            *outages.of_failed_coordinators(self.me.node, self.services.coordinators.all),
             *outages.of_listeners(image),
         ]
 

@@ -8,14 +8,15 @@ from typing import NamedTuple
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.racks import has_majority_in_one_rack
+from partitions.coordinators.runtime.coordinator import CoordinatorState
 from partitions.coordinators.transactions.coordinators import TransactionStatistics
 from partitions.health_causes import HealthCause
 from partitions.ops.health import ReadinessFacts, readiness
 from partitions.ops.section import MetricSection
 from partitions.ops.sources import Sources
 from partitions.replicas.full_disk import DiskSpace
-from raftlog.boundary import Boundary
 from raftlog.metrics.exposition import MetricRows, Row
+from raftlog.metrics.metric import PARTITION
 from raftlog.types import METADATA_GROUP
 
 
@@ -30,7 +31,7 @@ def rows(sources: Sources) -> Iterator[MetricRows]:
     yield from TRANSACTIONS.read(sources.transactions.statistics())
     image, space = sources.metadata.image, sources.manager.disk_space()
     yield from CLUSTER.read(_Seen(sources, image, sources.facts(), space))
-    yield from FAULTS.read(sources.engine.boundary)
+    yield from FAULTS.read(sources)
 
 
 def _offline_partitions(seen: _Seen) -> int:
@@ -51,6 +52,14 @@ def _last_index(seen: _Seen) -> list[Row]:
 def _controller(seen: _Seen) -> int:
     leader = seen.sources.metadata.state.leader
     return -1 if leader is None else leader.node
+
+
+def _failed_coordinators(sources: Sources) -> list[Row]:
+    return [
+        ((kind.topic, str(each.partition)), 1)
+        for kind in (sources.groups, sources.transactions, sources.share_states)
+        for each in kind.by_state()[CoordinatorState.FAILED]
+    ]
 
 
 def _warnings(seen: _Seen) -> list[Row]:
@@ -175,11 +184,18 @@ CLUSTER.alias(
 )
 CLUSTER.alias("kafka_brokers", "quorate_brokers_active")
 
-FAULTS = MetricSection[Boundary]("Faults")
+FAULTS = MetricSection[Sources]("Faults")
 FAULTS.counters(
     "quorate_contained_exceptions_total",
     ("place",),
-    "Unexpected exceptions that aborted a request, a connection or one run of a periodic task "
-    "(`duty NAME`). Each is a bug; the log has the traceback of the first one.",
-    lambda boundary: [((each.place,), each.total) for each in boundary.faults()],
+    "Unexpected exceptions that aborted a request, a connection, a coordinator or one run of a "
+    "periodic task (`duty NAME`). Each is a bug; the log has the traceback of the first one.",
+    lambda sources: [((each.place,), each.total) for each in sources.engine.boundary.faults()],
+)
+FAULTS.gauges(
+    "quorate_coordinator_failed",
+    PARTITION,
+    "1 for each partition of an internal topic that this broker leads, but whose coordinator has "
+    "failed. Its groups or transactions do not work until it has loaded again.",
+    _failed_coordinators,
 )

@@ -80,7 +80,7 @@ GROUPS.gauges(
     "quorate_group_coordinators",
     ("state",),
     "Partitions of `__consumer_offsets` whose groups this broker coordinates: `loading` while it "
-    "reads their log, `active`, or `failed` if the log cannot be read.",
+    "reads their log, `active`, or `failed` after an unreadable log or an unexpected exception.",
     lambda seen: by_label(seen.groups.coordinators),
 )
 GROUPS.gauge(

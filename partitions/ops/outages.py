@@ -6,8 +6,12 @@ The findings come from the broker's state alone; no test record is written.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any
 
 from metadata.cluster.image import MetadataImage
+from metadata.input.partition_names import some_of
+from partitions.coordinators.runtime.coordinator import CoordinatorState
+from partitions.coordinators.runtime.coordinators import Coordinators
 from partitions.health_causes import HealthCause, HealthWarning, of_partitions
 from partitions.internal_topics import (
     CONSUMER_OFFSETS,
@@ -89,6 +93,26 @@ def of_coordinators(image: MetadataImage, setting: Callable[[str], int]) -> Iter
                 cause,
                 f"{users} do not work: {topic} cannot be created with {factor} replicas while "
                 f"{live} of {brokers} brokers are live; start more, or lower {name}",
+            )
+
+
+def of_failed_coordinators(
+    node: int, kinds: Iterable[Coordinators[Any]]
+) -> Iterator[HealthWarning]:
+    """Warn about the coordinators that have failed on broker `node`, by topic and reason.
+
+    Everybody may see the names of Kafka's internal topics.
+    """
+    users = {topic: name for topic, _, name, _ in _COORDINATORS}
+    for kind in kinds:
+        by_reason: dict[str, list[str]] = {}
+        for each in kind.by_state()[CoordinatorState.FAILED]:
+            by_reason.setdefault(each.failure, []).append(f"{kind.topic}-{each.partition}")
+        for reason, names in by_reason.items():
+            yield HealthWarning(
+                HealthCause.COORDINATOR_FAILED,
+                f"broker {node}: the {users[kind.topic]} of {some_of(names)} do not work, because "
+                f"their coordinator has failed ({reason}); see the broker's log",
             )
 
 

@@ -22,7 +22,7 @@ Moving leaderships:
 
 - `preferred_leaders` returns leaderships after failures, and `draining` hands all of them over, as
   before a shutdown. Both work in batches, through `transfer_turns`.
-- `leadership_transfers` moves single leaderships on request.
+- `leadership_transfers` moves single leaderships on request, and `new_term` gives one up.
 
 Judging replicas:
 

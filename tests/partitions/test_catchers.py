@@ -5,6 +5,8 @@ from __future__ import annotations
 import ast
 from pathlib import Path
 
+from partitions.broker.protected import OF_ONE_COORDINATOR
+
 ROOT = Path(__file__).parents[2]
 FOLDERS = (
     *("raftlog/core", "raftlog/engine", "raftlog/wal", "raftlog/disk", "metadata/quorum"),
@@ -20,6 +22,12 @@ HANDED_ON = {
     "partitions/server/host/authentication_threads.py": "to Authentications.not_checked",
     "partitions/object_stores/threads.py": "an object store's error, in its thread",
 }
+OF_THE_WHOLE_BROKER = {
+    *("coordinators", "coordinator_calls", "state_coordinators", "member_memory", "rewinds"),
+    *("admission", "markers", "leader", "backoff", "bounds", "idle_partitions", "isolation"),
+    *("reading", "traffic", "dead_letters", "dead_letter_batch"),
+}
+"""The modules of `partitions.coordinators` in which an exception ends the process."""
 
 
 def swallows(handler):
@@ -39,6 +47,13 @@ def test_nobody_swallows_an_unexpected_exception():
     }
     assert len(paths) > 100
     assert found <= HANDED_ON.keys()
+
+
+def test_each_module_of_the_coordinators_belongs_to_one_of_them_or_to_the_broker():
+    own = tuple(f"{module}." for module in OF_ONE_COORDINATOR)
+    paths = (ROOT / "partitions/coordinators").rglob("*.py")
+    others = {p.stem for p in paths if not ".".join(p.relative_to(ROOT).parts).startswith(own)}
+    assert others - {"__init__"} == OF_THE_WHOLE_BROKER
 
 
 def test_the_mark_of_a_read_exempts_no_other_function():

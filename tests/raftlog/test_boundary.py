@@ -122,6 +122,28 @@ def test_an_application_protects_its_state_but_for_what_only_reads(module, funct
     assert process.survives(inside(module, function), throw, KeyError()) == survives
 
 
+@pytest.mark.parametrize(
+    ("calls", "discards_state", "survives"),
+    [
+        (["app.view:apply"], True, True),
+        (["app.view:apply"], False, False),
+        (["app.view:apply", "app.log:append"], True, False),
+        (["app.view:get", "app.view:helper"], False, True),
+        (["app.view:apply", "app.view:get"], False, False),
+        (["app.view:get", "app.log:append"], False, False),
+    ],
+)
+def test_discardable_state_is_protected_unless_it_is_discarded(calls, discards_state, survives):
+    process = Process()
+    process.boundary.protect("app")
+    process.boundary.discardable("app.view")
+    only_reads(inside("app.view", "get"))
+    first, *others = [inside(*each.split(":")) for each in calls]
+    with pytest.raises(KeyError) as raised:
+        first(*others, throw, KeyError())
+    assert process.boundary.is_fatal(raised.value, discards_state=discards_state) != survives
+
+
 def test_on_virtual_time_every_exception_is_fatal_unless_it_is_expected():
     ended = []
     strict = GuardedReactor(VirtualReactor(1).process("a"), ended.append).boundary

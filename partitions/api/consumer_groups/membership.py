@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Generic, TypeVar
+from typing import Generic, Self, TypeVar
 from uuid import UUID
 
 from partitions.api.consumer_groups.services import GroupServices
@@ -81,8 +81,15 @@ class _Waiting(CancellablePending[R], Generic[A, R]):
         self._group_id = group_id
         self._respond = respond
 
+    def or_if_failed(self, refusal: A) -> Self:
+        """Respond with `refusal` if the coordinator fails before it answers."""
+        if not self.done:
+            self._coordinator.guard.add_waiting(self, partial(self.answered, refusal))
+        return self
+
     def answered(self, answer: A) -> None:
         """Respond with the coordinator's `answer`, unless the client has disconnected."""
+        self._coordinator.guard.remove_waiting(self)
         if not self.done:
             self.resolve_with(lambda: self._respond(answer))
 
@@ -91,8 +98,9 @@ class _Waiting(CancellablePending[R], Generic[A, R]):
         session expires."""
         if not self.done:
             self.done = True
+            self._coordinator.guard.remove_waiting(self)
             if group := self._coordinator.groups.get(self._group_id):
-                group.forget(self)
+                self._coordinator.guard.run(group.forget, self)
 
 
 def find_coordinator(
@@ -154,10 +162,13 @@ def join(
     member_id = ask.member_id or ask.new_member_id
     services.connections.add(context.connection_id, request.group_id, member_id)
     waiting = _Waiting(coordinator, request.group_id, partial(_joined, context))
-    error = coordinator.join(request.group_id, waiting, ask, VisibleTopics(services, context))
+    topics = VisibleTopics(services, context)
+    error = coordinator.guard.request(
+        partial(coordinator.join, request.group_id, waiting, ask, topics)
+    )
     if error is not ErrorCode.NONE:
         return _not_joined(context, error, request.member_id)
-    return waiting
+    return waiting.or_if_failed(JoinAnswer(waiting, ErrorCode.NOT_COORDINATOR, request.member_id))
 
 
 def _joined(context: RequestContext, answer: JoinAnswer) -> join_group.JoinGroupResponse:
@@ -223,10 +234,12 @@ def sync(
         assignments={a.member_id: bytes(a.assignment) for a in request.assignments},
     )
     waiting = _Waiting(coordinator, request.group_id, _synced)
-    error = coordinator.or_empty(request.group_id).sync(waiting, ask)
+    error = coordinator.guard.request(
+        lambda: coordinator.or_empty(request.group_id).sync(waiting, ask)
+    )
     if error is not ErrorCode.NONE:
         return sync_group.SyncGroupResponse(error_code=error.value)
-    return waiting
+    return waiting.or_if_failed(SyncAnswer(waiting, ErrorCode.NOT_COORDINATOR))
 
 
 def _synced(answer: SyncAnswer) -> sync_group.SyncGroupResponse:
@@ -249,7 +262,7 @@ def heartbeat(
     coordinator = find_coordinator(services, context, request.group_id, Operation.READ)
     services.connections.add(context.connection_id, request.group_id, request.member_id)
     ask = HeartbeatRequest(request.member_id, request.generation_id, request.group_instance_id)
-    error = coordinator.or_empty(request.group_id).heartbeat(ask)
+    error = coordinator.guard.request(lambda: coordinator.or_empty(request.group_id).heartbeat(ask))
     return heartbeats.HeartbeatResponse(error_code=error.value)
 
 
@@ -262,12 +275,15 @@ def leave(
     """Handle LeaveGroup, with one result for each member. Before version 3 there is only one
     member, and its error is that of the whole response."""
     coordinator = find_coordinator(services, context, request.group_id, Operation.READ)
-    group = coordinator.or_empty(request.group_id)
+
+    def let_go(asks: list[LeaveRequest]) -> list[ErrorCode]:
+        return coordinator.guard.request(lambda: coordinator.or_empty(request.group_id).leave(asks))
+
     if context.api_version < MEMBERS_VERSION:
-        (error,) = group.leave([LeaveRequest(request.member_id)])
+        (error,) = let_go([LeaveRequest(request.member_id)])
         return leave_group.LeaveGroupResponse(error_code=error.value)
     asks = [LeaveRequest(m.member_id, m.group_instance_id, m.reason or "") for m in request.members]
-    errors = group.leave(asks)
+    errors = let_go(asks)
     return leave_group.LeaveGroupResponse(
         members=[
             leave_group.MemberResponse(

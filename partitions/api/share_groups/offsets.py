@@ -262,12 +262,7 @@ class _Change(Generic[R]):
             self._gather.arrived()
 
         def update_group(done: Done) -> None:
-            group = services.groups.find(self._group_id).get(self._group_id, ShareGroupKind)
-            if group is None:
-                done(ErrorCode.GROUP_ID_NOT_FOUND)
-            else:
-                update(group.machine)
-                group.write(done)
+            services.groups.find(self._group_id).change_share_group(self._group_id, update, done)
 
         def caught_up(sure: bool) -> None:
             if sure and not self._gather.done:

@@ -132,9 +132,7 @@ def _filtered(
     producers, open_ms = set(request.producer_id_filters), request.duration_filter
     allows = partial(services.access.is_allowed, context, Operation.DESCRIBE)
     now_ms = services.reactor.wall_ms()
-    # An incomplete list would make the open transactions of a missing producer look as if they were
-    # hanging.
-    for coordinator in while_active(services.transactions.all(complete=bool(producers))):
+    for coordinator in while_active(services.transactions.all()):
         for name in coordinator.ids():
             known = coordinator.get(name)
             if (

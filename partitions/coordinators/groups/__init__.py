@@ -12,7 +12,7 @@ Each kind of group has a folder, named as in Kafka by the protocol that its memb
 The modules serve all kinds:
 
 - `coordinator` has the groups of one partition of `__consumer_offsets`, behind the interface in
-  `kinds`. `coordinators` has all coordinators of a broker.
+  `kinds`. `coordinators` has all coordinators of a broker, and `member_memory` counts their memory.
 - `records` encodes the records of `__consumer_offsets`, and `offsets` keeps the committed ones.
 - `offset_deletion` deletes committed offsets, and `rewinds` corrects them after a forced recovery
   or a restore. Share groups commit no offsets.

@@ -26,6 +26,7 @@ from partitions.coordinators.groups.kinds import (
     ShareGroupKind,
     restore,
 )
+from partitions.coordinators.groups.member_memory import MemberMemory
 from partitions.coordinators.groups.offsets import (
     CommittedGroup,
     CommittedGroups,
@@ -41,7 +42,9 @@ from partitions.coordinators.groups.records import (
     decode_group,
 )
 from partitions.coordinators.groups.settings import CoordinatorSettings
+from partitions.coordinators.groups.share.group import ShareGroup
 from partitions.coordinators.runtime.coordinator import CoordinatorState, PartitionCoordinator
+from partitions.coordinators.runtime.guard import answers_later
 from partitions.coordinators.runtime.loading import Batches
 from partitions.coordinators.runtime.open_changes import NO_PRODUCER, Producer
 from partitions.coordinators.runtime.state import Done, StateChange
@@ -72,18 +75,7 @@ LARGE_BYTES = 64 * 1024
 LIVE_BYTES_MAX = 64 * 1024 * 1024
 """When the current records (the latest value of each key) in one partition of `__consumer_offsets`
 exceed this size, commits that would add new offsets are refused."""
-HELD_BYTES_MAX = 256 * 1024 * 1024
-"""The members of all groups on a broker may take this much memory. Further members get
-GROUP_MAX_SIZE_REACHED."""
 _NO_TOPICS = frozenset[str]()
-
-
-class MemberMemory:
-    """The bytes that the members of all groups use, shared by a broker's coordinators."""
-
-    def __init__(self) -> None:
-        self.limit = HELD_BYTES_MAX
-        self.used = 0
 
 
 class GroupCoordinator(PartitionCoordinator):
@@ -111,8 +103,8 @@ class GroupCoordinator(PartitionCoordinator):
         self.id_of = id_of
         self._assumed_ids: dict[str, bytes | None] = {}
         """The ids of the topics whose loaded offsets name none, as of `know_topics`."""
-        self.reactor, self.settings, self.name_of = reactor, settings, name_of
-        self.rebalance_log = RebalanceLog(reactor)
+        self.reactor, self.settings, self.name_of = self._reactor, settings, name_of
+        self.rebalance_log = RebalanceLog(self._reactor)
         self.groups: dict[str, CoordinatedGroup] = {}
         """Live groups by id; one that has only offsets needs no entry. Only `changed` adds and
         removes single entries."""
@@ -124,13 +116,11 @@ class GroupCoordinator(PartitionCoordinator):
         `groups` when loading is complete."""
         self._is_being_filled = is_being_filled
         self._memory = memory
-        self._held: dict[CoordinatedGroup, int] = {}
-        """Each group's estimated bytes, as last counted in `MemberMemory`."""
         self._emptied: dict[str, None] = {}
         """Ids of groups whose last offset was deleted, by a client or with its topic. They exist
         until the next `expire`, so that DeleteGroups succeeds for them."""
         self._timers = Deadlines[CoordinatedGroup](
-            reactor, lambda group, us: group.tick(us), PAUSED_US
+            self._reactor, lambda group, us: group.tick(us), PAUSED_US
         )
         self._logged_limits: set[str] = set()
         """The limits that this partition has reached, logged once between two calls of `expire`."""
@@ -139,7 +129,6 @@ class GroupCoordinator(PartitionCoordinator):
         self._has_more_to_forget = False
         """Whether a further search for such offsets is due."""
         self._epoch_times = EpochTimes()
-        self._start()
 
     # --- life cycle
 
@@ -164,14 +153,16 @@ class GroupCoordinator(PartitionCoordinator):
         for group in restored:
             group.settle()
 
-    def _drop(self) -> None:
-        self._timers.clear()
-        self._restored.clear()
-        self._memory.used -= sum(self._held.values())
-        self._held.clear()
+    def _refuse_waiting(self) -> None:
         groups, self.groups = self.groups, {}
         for group in groups.values():
             group.drop(ErrorCode.NOT_COORDINATOR)
+
+    def _drop(self) -> None:
+        self._timers.clear()
+        self._restored.clear()
+        self._memory.release(self)
+        self.groups = {}
 
     # --- the table
 
@@ -217,7 +208,7 @@ class GroupCoordinator(PartitionCoordinator):
         return self.groups.get(group_id) or Classic(self, group_id)
 
     def changed(self, group: CoordinatedGroup, retry_us: int | None = None) -> None:
-        if self.state is CoordinatorState.CLOSED:
+        if self.state in (CoordinatorState.CLOSED, CoordinatorState.FAILED):
             return
         machine = group.machine
         group_id = machine.group_id
@@ -225,15 +216,14 @@ class GroupCoordinator(PartitionCoordinator):
         if group.had_members and not has_members and group_id in self._committed.groups:
             self._committed.groups[group_id].left_ms = self._reactor.wall_ms()
         group.had_members = has_members
-        self._memory.used -= self._held.pop(group, 0)
-        if group.gone:
+        is_gone = group.gone
+        self._memory.count(self, group, 0 if is_gone else machine.held_bytes)
+        if is_gone:
             self._timers.forget(group)
             if self.groups.get(group_id) is group:
                 del self.groups[group_id]
                 self._unrecorded.discard(group_id)
         else:
-            self._held[group] = size = machine.held_bytes
-            self._memory.used += size
             self._timers.set(group, machine.deadline)
             self.groups[group_id] = group
             if group_id not in self._committed.groups and isinstance(group, Classic):
@@ -284,19 +274,20 @@ class GroupCoordinator(PartitionCoordinator):
 
     # --- members
 
+    @answers_later()
     def group_heartbeat(
         self,
         kind: type[Assigned[R, A]],
         group_id: str,
         request: R,
         topics: Topics,
-        answered: Callable[[A | ErrorCode], None],
+        done: Callable[[A | ErrorCode], None],
     ) -> A | None:
         """Pass a ConsumerGroupHeartbeat, ShareGroupHeartbeat or StreamsGroupHeartbeat request to
         the group `group_id`. The first member that joins creates the group.
 
         Return the response at once if the group has no uncommitted records. Otherwise return None,
-        and call `answered` when they are committed.
+        and call `done` when they are committed.
         """
         if not self.may_write(request.size):
             text = "the subscription is too long, or other groups have too much metadata"
@@ -306,8 +297,9 @@ class GroupCoordinator(PartitionCoordinator):
             if request.epoch != JOINS:
                 raise kind.missing(group_id)
             group = self._new(kind, group_id, topics)
-        return group.group_heartbeat(request, topics, answered)
+        return group.group_heartbeat(request, topics, done)
 
+    @answers_later()
     def create(self, kind: type[Assigned[R, A]], group_id: str, topics: Topics, done: Done) -> None:
         """Create an empty group of this kind unless it exists, and call `done` when it does. Raise
         KafkaError if it cannot be created."""
@@ -317,6 +309,18 @@ class GroupCoordinator(PartitionCoordinator):
         group = self._new(kind, group_id, topics)
         group.machine.begin()
         group.write(done)
+
+    @answers_later()
+    def change_share_group(
+        self, group_id: str, change: Callable[[ShareGroup], None], done: Done
+    ) -> None:
+        """Let `change` modify a share group, and call `done` when that is committed."""
+        group = self.get(group_id, ShareGroupKind)
+        if group is None:
+            done(ErrorCode.GROUP_ID_NOT_FOUND)
+        else:
+            change(group.machine)
+            group.write(done)
 
     def _new(self, kind: type[Assigned[R, A]], group_id: str, topics: Topics) -> Assigned[R, A]:
         """Return a new group object of this kind, which the coordinator registers only when the
@@ -351,6 +355,7 @@ class GroupCoordinator(PartitionCoordinator):
 
     # --- offsets
 
+    @answers_later(accepted=ErrorCode.NONE)
     def commit(
         self,
         group_id: str,
@@ -384,11 +389,13 @@ class GroupCoordinator(PartitionCoordinator):
             self._submit(changes, done, producer)
         return error
 
+    @only_reads
     def in_transaction(self, producer: Producer) -> bool:
         """Return whether the producer has an open transaction in this partition of
         `__consumer_offsets`."""
         return self._replica.in_transaction(*producer)
 
+    @only_reads
     def last_batch_of(self, producer: Producer) -> int:
         """Return the offset of the producer's last batch or transaction marker in this partition of
         `__consumer_offsets`."""
@@ -439,6 +446,7 @@ class GroupCoordinator(PartitionCoordinator):
         pending = self._open.values_of(key).values()
         return [each for each in (committed, *pending) if each is not None]
 
+    @answers_later()
     def delete_offsets(self, group_id: str, partitions: list[TopicPartition], done: Done) -> None:
         """Delete committed and pending offsets; `done` is called later."""
 
@@ -465,6 +473,7 @@ class GroupCoordinator(PartitionCoordinator):
 
     # --- whole groups
 
+    @answers_later(accepted=ErrorCode.NONE)
     def delete(self, group_id: str, done: Done) -> ErrorCode:
         """Delete a group with its committed and pending offsets. Return an error to refuse at once;
         after NONE, `done` is called later with the outcome."""

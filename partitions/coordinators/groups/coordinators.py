@@ -11,8 +11,9 @@ from typing import Any
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from metadata.settings.kinds import FILLING, state_of
-from partitions.coordinators.groups.coordinator import GroupCoordinator, MemberMemory
+from partitions.coordinators.groups.coordinator import GroupCoordinator
 from partitions.coordinators.groups.kinds import ShareGroupKind
+from partitions.coordinators.groups.member_memory import MemberMemory
 from partitions.coordinators.groups.rewinds import Rewinds
 from partitions.coordinators.groups.settings import CoordinatorSettings
 from partitions.coordinators.groups.share.state_records import ShareKey
@@ -29,6 +30,7 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import CONSUMER_OFFSETS
 from partitions.replicas.interface import Replica
 from raftlog.cbor_schema import BOOL, Id, Int, OneOf, Text, tuple_of
+from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 from raftlog.time_slices import TimeSlices
 from raftlog.types import ReplicaId
@@ -82,14 +84,17 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
         coordinator.on_loaded = partial(self._loaded, coordinator)
         return coordinator
 
+    @only_reads
     def _name_of(self, topic_id: bytes) -> str | None:
         topic = self._image().topics.get(topic_id)
         return None if topic is None else topic.name
 
+    @only_reads
     def _id_of(self, name: str) -> bytes | None:
         topic = self._image().topic(name)
         return None if topic is None else topic.topic_id
 
+    @only_reads
     def _is_being_filled(self, topic: str) -> bool:
         return state_of(self._image().topic_config(topic)) is FILLING
 
@@ -103,7 +108,7 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
 
         def caught_up(sure: bool) -> None:
             if sure:
-                coordinator.know_topics()
+                coordinator.guard.run(coordinator.know_topics)
             else:
                 again_us = self._reactor.now_us() + CATCH_UP_AGAIN_US
                 self._reactor.call_at(again_us, partial(self._loaded, coordinator))
@@ -115,7 +120,7 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
         """Delete all groups' offsets in the topics that the metadata change `delta` has deleted."""
         if delta.topics_deleted:
             for coordinator in self._coordinators.values():
-                coordinator.topics_deleted()
+                coordinator.guard.run(coordinator.topics_deleted)
 
 
 class ShareGroupExistence:
@@ -136,6 +141,7 @@ class ShareGroupExistence:
         """Call `done` with NONE if there is such a share group, else with GROUP_ID_NOT_FOUND."""
         self._calls.call(group_id, SHARE_GROUP_EXISTS, [group_id], done, failed=done)
 
+    @only_reads
     def _serve(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         (group_id,) = arguments
         try:
@@ -171,6 +177,7 @@ class AddedPartitions:
             unsupported=lambda: done(ErrorCode.NONE, False),
         )
 
+    @only_reads
     def _serve(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         group_id, topic_id, partition = arguments
         try:
@@ -178,9 +185,6 @@ class AddedPartitions:
         except KafkaError as refused:
             on_answer(RpcAnswer([int(refused.code), False]))
             return
-
-        def confirmed(error: ErrorCode) -> None:
-            first_size = coordinator.first_sizes(group_id).get(topic_id, inf)
-            on_answer(RpcAnswer([int(error), partition >= first_size]))
-
-        coordinator.confirm(confirmed)  # a deposed coordinator may not know the topic
+        is_added = partition >= coordinator.first_sizes(group_id).get(topic_id, inf)
+        # A deposed coordinator may not know the topic.
+        coordinator.confirm(lambda error: on_answer(RpcAnswer([int(error), is_added])))

@@ -179,6 +179,7 @@ class CoordinatedGroup(ABC):
 
     @property
     @abstractmethod
+    @only_reads
     def gone(self) -> bool:
         """Return whether nothing is left of the group except perhaps its offsets, so that the
         coordinator can drop it."""
@@ -230,11 +231,13 @@ class CoordinatedGroup(ABC):
     ) -> ErrorCode:
         """Return NONE if the sender may commit offsets for these partitions, or else the error."""
 
+    @only_reads
     def check_fetch(self, member_id: str, epoch: int) -> ErrorCode:
         """Return NONE if this member may fetch offsets. Classic groups allow every fetch, because
         their members do not identify themselves in it."""
         return ErrorCode.NONE
 
+    @only_reads
     def has_epoch(self, member_id: str) -> bool:
         """Return whether this member commits offsets with a member epoch (KIP-848) rather than a
         generation."""
@@ -289,6 +292,7 @@ class Classic(CoordinatedGroup):
         return self.machine.protocol_type or ""
 
     @property
+    @only_reads
     def gone(self) -> bool:
         return self.machine.gone or (self.machine.idle and self.machine.snapshot() is None)
 
@@ -427,6 +431,7 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
         return self.machine.state
 
     @property
+    @only_reads
     def gone(self) -> bool:
         return self.machine.is_erased
 
@@ -525,9 +530,11 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
         is_stale = transactional and error is ErrorCode.STALE_MEMBER_EPOCH
         return ErrorCode.ILLEGAL_GENERATION if is_stale else error
 
+    @only_reads
     def check_fetch(self, member_id: str, epoch: int) -> ErrorCode:
         return self.machine.check_fetch(member_id, epoch)
 
+    @only_reads
     def has_epoch(self, member_id: str) -> bool:
         member = self.machine.members.get(member_id)
         return self.has_offsets and member is not None and member.subscription.classic is None

@@ -14,13 +14,13 @@ from collections.abc import Callable, Iterator
 from functools import partial
 
 from metadata.settings.kinds import PartitionWriter
+from partitions.coordinators.runtime.guard import CoordinatorGuard
 from partitions.coordinators.runtime.open_changes import NO_PRODUCER, OpenChanges, Producer
 from partitions.coordinators.runtime.state import Done, Key, RecordCodec, StateChange, to_client
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import HEADER_BYTES, Record, build_batch, parse_header
 from partitions.replicas.interface import AppendOutcome, Replica
 from partitions.storage import TransactionEnd
-from raftlog.seams import Reactor
 
 WAITING_BYTES_MAX = 16 * 1024 * 1024
 """A coordinator may have this many bytes of uncommitted changes. Further requests get
@@ -84,7 +84,7 @@ class Appender:
     def __init__(
         self,
         replica: Replica,
-        reactor: Reactor,
+        guard: CoordinatorGuard,
         schema: RecordCodec,
         state: OpenChanges,
         lost: Callable[[], None],
@@ -93,7 +93,7 @@ class Appender:
         `lost` is called if it is unknown whether an appended batch will be committed; the
         coordinator must then close, because its state may differ from the log."""
         self._replica = replica
-        self._reactor = reactor
+        self._guard = guard
         self._schema = schema
         self._state = state
         self._lost = lost
@@ -117,7 +117,7 @@ class Appender:
         if self._closed or self.waiting_bytes + size > WAITING_BYTES_MAX:
             busy = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
             error = ErrorCode.NOT_COORDINATOR if self._closed else busy
-            self._reactor.call_soon(lambda: done(error))
+            self._guard.call_soon(lambda: done(error))
             return
         self.waiting_bytes += size
         for change in changes:
@@ -131,14 +131,14 @@ class Appender:
         records that the transaction has written there to the state in memory, or discard them if it
         aborts."""
         if self._closed:
-            self._reactor.call_soon(lambda: done(ErrorCode.NOT_COORDINATOR))
+            self._guard.call_soon(lambda: done(ErrorCode.NOT_COORDINATOR))
         else:
             self._add_submission(_Submission([], 0, done, end=end))
 
     def _add_submission(self, submission: _Submission) -> None:
         self._waiting.append(submission)
         if len(self._waiting) == 1:
-            self._reactor.call_soon(self._flush)
+            self._guard.call_soon(self._flush)
 
     def keys_of(self, owner: str) -> set[Key]:
         """Return the record keys of the group or transactional id `owner` for which a write is
@@ -203,7 +203,7 @@ class Appender:
     def _append(self, batch: _Batch) -> None:
         """Append the batch with acks=-1, and record its outcome when it is committed or refused."""
         self._open.append(batch)
-        done = partial(self._appended, batch)
+        done = partial(self._guard.run, self._appended, batch)
         try:
             if batch.end is not None:
                 self._replica.end_transaction(batch.end, done)
@@ -224,7 +224,7 @@ class Appender:
         encode_value = self._schema.encode_value
         data = build_batch(
             [Record(-1, -1, encode_key(key), encode_value(value)) for key, value in batch.changes],
-            base_timestamp=self._reactor.wall_ms(),
+            base_timestamp=self._guard.wall_ms(),
             producer_id=batch.producer.id,
             producer_epoch=batch.producer.epoch,
             transactional=batch.producer != NO_PRODUCER,

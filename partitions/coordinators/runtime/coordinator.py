@@ -9,6 +9,7 @@ from enum import Enum
 import structlog
 
 from partitions.coordinators.runtime.appending import Appender
+from partitions.coordinators.runtime.guard import CoordinatorGuard, answers_later
 from partitions.coordinators.runtime.loading import Batches, Loader
 from partitions.coordinators.runtime.open_changes import NO_PRODUCER, OpenChanges, Producer
 from partitions.coordinators.runtime.state import Done, RecordCodec, StateChange
@@ -26,7 +27,8 @@ class CoordinatorState(Enum):
     LOADING = "loading"
     ACTIVE = "active"
     FAILED = "failed"
-    """The coordinator could not read its log. Another leader may be able to."""
+    """The coordinator could not read its log, or has raised an unexpected exception. Or the one
+    before it has, and this one waits for its turn to load."""
     CLOSED = "closed"
 
 
@@ -36,10 +38,12 @@ class LeaderConfirmation:
     All callers in one iteration of the event loop share one round trip.
     """
 
-    def __init__(self, replica: Replica, reactor: Reactor, active: Callable[[], bool]) -> None:
+    def __init__(
+        self, replica: Replica, guard: CoordinatorGuard, active: Callable[[], bool]
+    ) -> None:
         """`active` returns whether the coordinator has loaded its log and is not closed."""
         self._replica = replica
-        self._reactor = reactor
+        self._guard = guard
         self._active = active
         self._waiting: list[Done] = []
 
@@ -48,7 +52,7 @@ class LeaderConfirmation:
         acknowledged until now, or else with NOT_COORDINATOR."""
         self._waiting.append(done)
         if len(self._waiting) == 1:
-            self._reactor.call_soon(self._confirm)
+            self._guard.call_soon(self._confirm)
 
     def _confirm(self) -> None:
         waiting, self._waiting = self._waiting, []
@@ -59,7 +63,7 @@ class LeaderConfirmation:
                 done(ErrorCode.NONE if sure else ErrorCode.NOT_COORDINATOR)
 
         if self._active():
-            self._replica.confirm(answered)
+            self._replica.confirm(self._guard.callback(answered))
         else:
             answered(False)
 
@@ -67,7 +71,8 @@ class LeaderConfirmation:
 class PartitionCoordinator:
     """A coordinator that lives from the confirmation of a replica's leadership until its loss.
 
-    Subclasses implement `_restore`, `_activate`, `_drop` and `expire`, and call `_start`.
+    Subclasses implement `_restore`, `_activate`, `_refuse_waiting`, `_drop` and `expire`. They set
+    timers with `_reactor`, and let nothing else in except through `guard`.
     """
 
     def __init__(
@@ -86,29 +91,42 @@ class PartitionCoordinator:
         self.state = CoordinatorState.LOADING
         self.on_loaded: Callable[[], None] = lambda: None
         """Called when the coordinator has loaded its log and become active."""
+        self.on_failed: Callable[[], None] = lambda: None
+        """Called once if the coordinator fails, perhaps within a callback of Raft."""
+        self.failure = ""
+        """Why the coordinator is FAILED."""
+        place = f"coordinator {replica.topic}-{replica.partition}"
+        self.guard = guard = CoordinatorGuard(reactor, place, self._fail)
         self._replica = replica
-        self._reactor = reactor
-        self._later = later
+        self._reactor: Reactor = guard
+        self._later: Callable[[Callable[[], None]], None] = lambda step: later(guard.callback(step))
         self._open = OpenChanges(apply, schema.size_of)
-        self._appender = Appender(replica, reactor, schema, self._open, self.close)
-        self.confirm = LeaderConfirmation(
-            replica, reactor, lambda: self.state is CoordinatorState.ACTIVE
-        ).ask
-        """Call this before returning committed state to a client, so that a deposed leader serves
-        no stale data."""
+        self._appender = Appender(replica, guard, schema, self._open, self.close)
+        self._confirmation = LeaderConfirmation(
+            replica, guard, lambda: self.state is CoordinatorState.ACTIVE
+        )
         self._loader = Loader(
             replica,
-            later,
+            self._later,
             schema,
             self._open,
             self._restore(),
             self._loaded,
             self._not_loaded,
             self._on_batches_loaded,
+            guard.run,
         )
 
-    def _start(self) -> None:
-        self._loader.start()
+    def load(self) -> None:
+        """Begin to read the log."""
+        if self.state is not CoordinatorState.CLOSED:
+            self.state, self.failure = CoordinatorState.LOADING, ""
+            self._loader.start()
+
+    def load_at(self, when_us: int, failure: str) -> None:
+        """Count as FAILED until `when_us`, because of an earlier coordinator's `failure`."""
+        self.state, self.failure = CoordinatorState.FAILED, failure
+        self._reactor.call_at(when_us, self.load)
 
     def _on_batches_loaded(self, batches: Batches, keys: list[bytes]) -> None:
         """Show a subclass the log's raw batches, in order, for their offsets and timestamps.
@@ -124,9 +142,13 @@ class PartitionCoordinator:
     def _activate(self) -> None:
         """Let a subclass start its work when loading is complete."""
 
+    def _refuse_waiting(self) -> None:
+        """Let a subclass answer waiting clients with NOT_COORDINATOR, when the coordinator closes.
+        If it has failed, the guard answers them instead."""
+
     def _drop(self) -> None:
-        """Let a subclass drop its state, and answer waiting clients with NOT_COORDINATOR, when the
-        coordinator closes."""
+        """Let a subclass release its timers and its share of the broker's memory. This may be
+        called twice, and after an exception, so it must not rely on the rest of the state."""
 
     def expire(self) -> None:
         """Delete state that has expired. The broker calls this periodically on active
@@ -145,13 +167,26 @@ class PartitionCoordinator:
         self.on_loaded()
 
     def _not_loaded(self, reason: str) -> None:
-        self.state = CoordinatorState.FAILED
         log.error(
             "cannot load the state of a coordinator",
             topic=self._replica.topic,
             partition=self.partition,
             reason=reason,
         )
+        self._fail("its log cannot be read")
+
+    def _fail(self, reason: str) -> None:
+        """Give up this coordinator. It serves nothing any more in this term: only a new term fences
+        the transaction markers that it has sent, and settles the records that it has proposed."""
+        is_first = self.state is not CoordinatorState.CLOSED and not self.guard.is_stopped
+        if is_first:
+            self.state, self.failure = CoordinatorState.FAILED, reason
+        with self.guard.closing():
+            self.guard.stop()
+            self._loader.cancel()
+            self._drop()
+            if is_first:
+                self.on_failed()
 
     def close(self) -> None:
         """Answer all pending requests with NOT_COORDINATOR and drop all state, as when the
@@ -159,9 +194,19 @@ class PartitionCoordinator:
         if self.state is CoordinatorState.CLOSED:
             return
         self.state = CoordinatorState.CLOSED
-        self._loader.cancel()
-        self._drop()
-        self._appender.close()
+        if self.guard.is_stopped:
+            return
+        with self.guard.closing():
+            self._loader.cancel()
+            self._refuse_waiting()
+            self._drop()
+            self._appender.close()
+
+    @answers_later()
+    def confirm(self, done: Done) -> None:
+        """Call this before returning committed state to a client, so that a deposed leader serves
+        no stale data."""
+        self._confirmation.ask(done)
 
     def _submit(
         self, changes: Iterable[StateChange], done: Done, producer: Producer = NO_PRODUCER
@@ -170,6 +215,7 @@ class PartitionCoordinator:
         one is given. Call `done` with NONE when they are committed, or with an error."""
         self._appender.submit(list(changes), done, producer)
 
+    @answers_later()
     def end_transaction(self, end: TransactionEnd, done: Done) -> None:
         """Write the commit or abort marker of a transaction that has changes in this coordinator's
         partition."""

@@ -6,7 +6,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable
 from functools import lru_cache, partial
-from typing import Generic, Protocol, TypeVar
+from typing import Generic, NamedTuple, Protocol, TypeVar
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.leaders import Leader
@@ -14,6 +14,7 @@ from partitions.coordinators.runtime.coordinator import CoordinatorState, Partit
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
 from partitions.replicas.watchers import ReplicaWatchers
+from raftlog.backoff import pause_after
 from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 from raftlog.time_slices import TimeSlices
@@ -25,6 +26,26 @@ with False if that cannot be ensured."""
 ID_BYTES_MAX = 4096
 """A group id or transactional id may have this many bytes, which stays well below the 32 KiB that
 the log's records allow."""
+RELOAD_FIRST_US = 1_000_000
+RELOAD_MAX_US = 60_000_000
+"""After a partition's coordinator has failed, this broker does not load it again for a pause, which
+doubles with each failure up to this limit. Other brokers have pauses of their own."""
+FORGET_FAILURES_US = 600_000_000
+"""A failure counts as the first if there was none for this long."""
+NEW_TERM_US = 100_000
+"""A new term begins this long after a failure, so that the successor has the appends in flight."""
+
+
+class _Failures(NamedTuple):
+    """The recent failures of one partition's coordinators on this broker, whatever their terms."""
+
+    total: int
+    last_us: int
+    reason: str
+
+    @property
+    def reload_us(self) -> int:
+        return self.last_us + pause_after(self.total, RELOAD_FIRST_US, RELOAD_MAX_US)
 
 
 class Leaders(Protocol):
@@ -69,6 +90,9 @@ class Coordinators(Generic[C]):
         self._expiry_interval_us = expiry_interval_us
         self._coordinators: dict[int, C] = {}
         self._slices = TimeSlices(reactor)
+        self._failures: dict[int, _Failures] = {}
+        self.start_new_term: Callable[[int], None] = lambda group: None
+        """Set by the broker. It ends this broker's term as the leader of a Raft group."""
 
     def _make(self, replica: Replica) -> C:
         """Create the coordinator for a replica whose leadership has just been confirmed."""
@@ -97,7 +121,30 @@ class Coordinators(Generic[C]):
             del self._coordinators[replica.partition]
             former.close()
         if replica.is_leader:
-            self._coordinators[replica.partition] = self._make(replica)
+            coordinator = self._coordinators[replica.partition] = self._make(replica)
+            coordinator.on_failed = partial(self._failed, replica)
+            failures = self._failures.get(replica.partition)
+            if failures is not None and self._reactor.now_us() < failures.reload_us:
+                coordinator.load_at(failures.reload_us, failures.reason)
+            else:
+                coordinator.guard.run(coordinator.load)
+
+    def _failed(self, replica: Replica) -> None:
+        """Count a coordinator's failure, and get its partition a new term.
+
+        Another broker then loads it, which helps if the cause is in this broker's release or files.
+        If all fail, the leadership stays with each until its pause is over.
+        """
+        coordinator, now_us = self._coordinators[replica.partition], self._reactor.now_us()
+        before = self._failures.get(replica.partition)
+        total = before.total if before and now_us < before.last_us + FORGET_FAILURES_US else 0
+        self._failures[replica.partition] = _Failures(total + 1, now_us, coordinator.failure)
+
+        def end_term() -> None:
+            if coordinator.state is CoordinatorState.FAILED:
+                self.start_new_term(replica.group)
+
+        self._reactor.call_at(now_us + NEW_TERM_US, end_term)
 
     @only_reads
     def partition_of(self, name: str) -> int | None:
@@ -142,7 +189,7 @@ class Coordinators(Generic[C]):
     @only_reads
     def at(self, partition: int) -> C:
         """Return the active coordinator of a partition. Raise KafkaError if it is not on this
-        broker, is still loading, or has failed to load."""
+        broker, is still loading, or has failed."""
         coordinator = self._coordinators.get(partition)
         if coordinator is None or coordinator.state is CoordinatorState.CLOSED:
             raise KafkaError(
@@ -150,21 +197,17 @@ class Coordinators(Generic[C]):
                 "this broker is not the coordinator; find the coordinator again",
             )
         if coordinator.state is not CoordinatorState.ACTIVE:
-            raise _not_ready(coordinator)
+            raise _not_ready(self.topic, coordinator)
         return coordinator
 
     @only_reads
-    def all(self, *, complete: bool = False) -> list[C]:
-        """Return all active coordinators on this broker.
-
-        Raise KafkaError if any coordinator is still loading. A coordinator that has failed to load
-        is left out, or also causes KafkaError if `complete` is true.
-        """
+    def all(self) -> list[C]:
+        """Return all active coordinators on this broker. Raise KafkaError if any is still loading
+        or has failed, because a listing would lack its part."""
         coordinators = [c for _, c in sorted(self._coordinators.items())]
         for coordinator in coordinators:
-            is_missing = complete and coordinator.state is CoordinatorState.FAILED
-            if is_missing or coordinator.state is CoordinatorState.LOADING:
-                raise _not_ready(coordinator)
+            if coordinator.state in (CoordinatorState.LOADING, CoordinatorState.FAILED):
+                raise _not_ready(self.topic, coordinator)
         return [c for c in coordinators if c.state is CoordinatorState.ACTIVE]
 
     @only_reads
@@ -178,15 +221,16 @@ class Coordinators(Generic[C]):
 
 def _expire_if_active(coordinator: PartitionCoordinator) -> None:
     if coordinator.state is CoordinatorState.ACTIVE:
-        coordinator.expire()
+        coordinator.guard.run(coordinator.expire)
 
 
-def _not_ready(coordinator: PartitionCoordinator) -> KafkaError:
+@only_reads
+def _not_ready(topic: str, coordinator: PartitionCoordinator) -> KafkaError:
     if coordinator.state is CoordinatorState.LOADING:
         return KafkaError(
             ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "the coordinator is still loading its log"
         )
     return KafkaError(
         ErrorCode.COORDINATOR_NOT_AVAILABLE,
-        "the coordinator could not load its log; see the broker's log",
+        f"the coordinator of {topic}-{coordinator.partition} has failed; see the broker's log",
     )

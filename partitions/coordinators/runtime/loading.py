@@ -14,7 +14,9 @@ only if it is the last one of its key.
 from __future__ import annotations
 
 from collections.abc import Callable, ItemsView, Iterator
+from functools import partial
 from itertools import groupby
+from operator import call
 from typing import TypeVar
 
 from partitions.coordinators.runtime.open_changes import OpenChanges
@@ -134,6 +136,7 @@ class Loader:
         done: Callable[[], None],
         failed: Callable[[str], None],
         seen: Callable[[Batches, list[bytes]], None] = lambda batches, keys: None,
+        run: Callable[..., None] = call,
     ) -> None:
         """Prepare to load the log of `replica` into `state`, in short steps.
 
@@ -143,8 +146,10 @@ class Loader:
         - `failed` is called with the reason if the log cannot be read.
         - `seen` is called with all batches as they are read, from the first one again if a
           compaction overtakes the loader. It also gets their keys outside transactions.
+        - `run` calls a function with its arguments, at the end of a wait (`CoordinatorGuard.run`).
         """
         self._replica = replica
+        self._run = run
         self._later = later
         self._schema = schema
         self._state = state
@@ -176,12 +181,12 @@ class Loader:
         if self._cancelled:
             return
         if self._replica.high_watermark < self._end:
-            self._replica.watch(self.start)
+            self._replica.watch(partial(self._run, self.start))
             return
         try:
             ended = self._read() if self._offset < self._end else next(self._slices, True)
         except WouldBlock as blocked:
-            blocked.wait(self._step, urgent=True)
+            blocked.wait(partial(self._run, self._step), urgent=True)
             return
         except (KafkaError, BadRecord) as damage:
             self._failed(str(damage))

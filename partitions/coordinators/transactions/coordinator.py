@@ -9,6 +9,7 @@ from typing import NamedTuple
 import structlog
 
 from partitions.coordinators.runtime.coordinator import CoordinatorState, PartitionCoordinator
+from partitions.coordinators.runtime.guard import answers_later
 from partitions.coordinators.runtime.loading import Batches
 from partitions.coordinators.runtime.open_changes import NO_PRODUCER, Producer
 from partitions.coordinators.runtime.state import Done, StateChange
@@ -115,8 +116,8 @@ class TransactionCoordinator(PartitionCoordinator):
         self._allocate = allocate
         self._timed_out = timed_out
         self._unheard = unheard
-        self._queues = RequestQueues(reactor)
-        self._timers = Deadlines[str](reactor, self._abort_if_expired, PAUSED_US)
+        self._queues = RequestQueues(self._reactor)
+        self._timers = Deadlines[str](self._reactor, self._abort_if_expired, PAUSED_US)
         self._adds: dict[tuple[str, Producer], list[tuple[frozenset[TopicPartition], Done]]] = {}
         """`add_partitions` calls that wait behind earlier requests, by (transactional id,
         producer). The calls of one list become one record."""
@@ -125,7 +126,7 @@ class TransactionCoordinator(PartitionCoordinator):
         self._awaiting_markers: dict[str, list[Done]] = {}
         """The callbacks of `after_commit_markers`, by transactional id."""
         self._marker_timers = Deadlines[str](
-            reactor, lambda name, _: self._answer_commits(name), PAUSED_US
+            self._reactor, lambda name, _: self._answer_commits(name), PAUSED_US
         )
         self._unfinished: list[tuple[str, Transaction]] = []
         """Loaded transactions that are open or need markers, to be resumed on activation."""
@@ -137,7 +138,6 @@ class TransactionCoordinator(PartitionCoordinator):
         higher epochs would refuse new batches, or take them for duplicates. So these ids get new
         producer ids.
         """
-        self._start()
 
     # --- life cycle
 
@@ -183,6 +183,8 @@ class TransactionCoordinator(PartitionCoordinator):
     def _drop(self) -> None:
         self._timers.clear()
         self._marker_timers.clear()
+
+    def _refuse_waiting(self) -> None:
         self._queues.close()
         while self._awaiting_markers:
             for done in self._awaiting_markers.popitem()[1]:
@@ -253,9 +255,10 @@ class TransactionCoordinator(PartitionCoordinator):
             current.commits,
             current.version >= BUMPS_EPOCH,
         )
-        done = partial(self._marked, name, current)
+        done = self.guard.callback(partial(self._marked, name, current))
         self._markers.send(end, current.partitions, done, self._is_active)
 
+    @only_reads
     def _is_active(self) -> bool:
         return self.state is CoordinatorState.ACTIVE
 
@@ -330,6 +333,7 @@ class TransactionCoordinator(PartitionCoordinator):
 
     # --- requests
 
+    @answers_later(NO_PRODUCER)
     def init_producer(
         self, name: str, timeout_ms: int, expected: Producer, done: OnProducer
     ) -> None:
@@ -414,7 +418,7 @@ class TransactionCoordinator(PartitionCoordinator):
                 done(error, NO_PRODUCER)
                 self._queues.release(name)
 
-        self._allocate(allocated)
+        self._allocate(self.guard.callback(allocated))
 
     def _change(
         self,
@@ -438,6 +442,7 @@ class TransactionCoordinator(PartitionCoordinator):
         else:
             self._write(name, value, lambda error: done(error, producer))
 
+    @answers_later()
     def add_partitions(
         self, name: str, producer: Producer, partitions: Iterable[TopicPartition], done: Done
     ) -> None:
@@ -469,6 +474,7 @@ class TransactionCoordinator(PartitionCoordinator):
 
         self._queues.enter(name, run, refuse)
 
+    @answers_later()
     def check_partitions(
         self, name: str, producer: Producer, partitions: Iterable[TopicPartition], done: Done
     ) -> None:
@@ -486,6 +492,7 @@ class TransactionCoordinator(PartitionCoordinator):
 
         self._queues.enter(name, run, done)
 
+    @answers_later(NO_PRODUCER)
     def end(
         self, name: str, producer: Producer, commits: bool, version: int, done: OnProducer
     ) -> None:
@@ -512,6 +519,7 @@ class TransactionCoordinator(PartitionCoordinator):
 
         self._queues.enter(name, run, lambda error: done(error, NO_PRODUCER))
 
+    @answers_later()
     def after_commit_markers(self, name: str, done: Done) -> None:
         """Call `done` once no commit marker of the transactional id is missing, maybe at once.
 

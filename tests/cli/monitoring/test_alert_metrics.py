@@ -27,6 +27,7 @@ from metadata.store.operations import Put
 from partitions import wire
 from partitions.broker.operations import sources_of
 from partitions.client import CoordinatorDestination, TopicPartition, configs, offsets
+from partitions.coordinators.groups.offsets import CommittedGroups
 from partitions.copy.metrics import exposition
 from partitions.ops.collector import scrape
 from partitions.ops.requests import RequestCounters
@@ -241,6 +242,20 @@ def test_a_periodic_task_raises(monkeypatch):
     with watching(expected="duty retention") as contained:
         site.wait(2)
     assert site.metric("quorate_contained_exceptions_total") == len(contained) > 0
+
+
+def test_a_coordinator_raises_whenever_it_loads(monkeypatch):
+    site = Scraped()
+    site.run(offsets.commit(site.client, "g", {TopicPartition("t", 0): 1}))
+    assert site.metric("quorate_coordinator_failed") == 0
+    site.run(site.broker.stop())
+    monkeypatch.setattr(CommittedGroups, "apply", lambda self, change: 1 / 0)
+    with watching(expected="coordinator"):
+        site.broker.start()
+        site.wait(10)
+    partition = {"topic": "__consumer_offsets", "partition": "0"}
+    assert site.metric("quorate_coordinator_failed", **partition) == 1
+    assert site.metric("quorate_health_warnings", cause="coordinator_failed") == 1
 
 
 def test_a_group_falls_behind():

@@ -42,6 +42,7 @@ HEALTHY = {
     "quorate_remote_failing": "0",
     'quorate_health_warnings{cause="majority_in_one_rack"}': "0",
     'quorate_contained_exceptions_total{place="long ago"}': "1",
+    'quorate_coordinator_failed{topic="__consumer_offsets",partition="1"}': "_x45 1 stale _",
     "quorate_certificate_expiry_timestamp_seconds": f"{15 * DAY}",
     "quorate_truststore_expiry_timestamp_seconds": "1",
     "quorate_logins_failed_total": "0+1",
@@ -100,6 +101,9 @@ FAULTS = {
     "TieredStorageFailing": {"quorate_remote_failing": "1"},
     "HealthWarning": {'quorate_health_warnings{cause="majority_in_one_rack"}': "1"},
     "ExceptionContained": {'quorate_contained_exceptions_total{place="new"}': "_x45 1"},
+    "CoordinatorFailing": {
+        'quorate_coordinator_failed{topic="__consumer_offsets",partition="2"}': "_x40 1"
+    },
     "CertificateExpiring": {"quorate_certificate_expiry_timestamp_seconds": f"{13 * DAY}"},
     "TrustedCertificateExpiring": {"quorate_truststore_expiry_timestamp_seconds": f"{DAY}"},
     "LoginsFailing": {"quorate_logins_failed_total": "0+60"},

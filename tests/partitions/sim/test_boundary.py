@@ -1,5 +1,4 @@
-"""A bug in a request or a periodic task ends no broker. One in a log, an apply or a coordinator
-does."""
+"""A bug in a request or a periodic task ends no broker. One in a log or an apply does."""
 
 from __future__ import annotations
 
@@ -7,7 +6,7 @@ import pkgutil
 
 import pytest
 
-from partitions.broker import broker
+from partitions.broker import broker, protected
 from partitions.client import (
     Client,
     ClientError,
@@ -183,7 +182,7 @@ CROSSINGS = {
     "core": ("raftlog.core.log:RaftLog.append", produce),
     "producers": ("partitions.storage.states.producers:ProducerTable._note", produce),
     "log in a periodic task": ("partitions.storage.segment:Segment.began_ms", idle),
-    "coordinator": ("partitions.coordinators.runtime.appending:Appender.submit", commit),
+    "core under a coordinator": ("raftlog.core.log:RaftLog.append", commit),
     "core of the metadata": ("raftlog.core.log:RaftLog.append", create),
     "apply": ("partitions.replicas.assignments:AssignedReplicas.image_changed", create),
 }
@@ -212,11 +211,15 @@ def test_the_line_is_not_crossed(monkeypatch, crossing):
 
 
 def contain_everything(monkeypatch):
-    monkeypatch.setattr(Boundary, "is_fatal", lambda self, error: False)
+    monkeypatch.setattr(Boundary, "is_fatal", lambda self, error, discards_state: False)
 
 
 def protect_only_raft(monkeypatch):
     monkeypatch.setattr(broker, "protect_state", lambda boundary: None)
+
+
+def discard_everything(monkeypatch):
+    monkeypatch.setattr(protected, "OF_ONE_COORDINATOR", ("raftlog", "partitions"))
 
 
 def judge_by_where_it_was_raised(monkeypatch):
@@ -235,7 +238,7 @@ def take_bugs_for_refusals(monkeypatch):
         (contain_everything, "core"),
         (take_bugs_for_refusals, "core"),
         (judge_by_where_it_was_raised, "log in a periodic task"),
-        (protect_only_raft, "coordinator"),
+        (discard_everything, "core under a coordinator"),
         (protect_only_raft, "producers"),
     ],
 )

@@ -138,15 +138,23 @@ groups:
           summary: "{{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{ end }} has a problem with the object store."
           runbook_url: "@RUNBOOK@#tiered-storage-fails"
       - alert: "QuorateClientsRefused"
-        expr: "sum by (job, cause) (quorate_health_warnings{job=\"@JOB@\", cause=~\"writes_refused|no_group_coordinator|shared_address\"}) > 0"
+        expr: "sum by (job, cause) (quorate_health_warnings{job=\"@JOB@\", cause=~\"writes_refused|no_group_coordinator|coordinator_failed|shared_address\"}) > 0"
         for: "2m"
         labels:
           severity: "critical"
         annotations:
           summary: "Clients of {{ $labels.job }} fail: {{ $labels.cause }}. `quorate cluster health` says where."
           runbook_url: "@RUNBOOK@#warnings"
+      - alert: "QuorateCoordinatorFailing"
+        expr: "max by (job, topic, partition) (max_over_time(quorate_coordinator_failed{job=\"@JOB@\"}[2m])) > 0"
+        for: "3m"
+        labels:
+          severity: "critical"
+        annotations:
+          summary: "The coordinator of {{ $labels.topic }}-{{ $labels.partition }} in {{ $labels.job }} keeps failing."
+          runbook_url: "@RUNBOOK@#a-coordinator-has-failed"
       - alert: "QuorateHealthWarning"
-        expr: "sum by (job, cause) (quorate_health_warnings{job=\"@JOB@\", cause!~\"writes_refused|no_group_coordinator|shared_address|broker_slow|certificate_expires|disk_full|draining|waiting_room_keeps_records\"}) > 0"
+        expr: "sum by (job, cause) (quorate_health_warnings{job=\"@JOB@\", cause!~\"writes_refused|no_group_coordinator|coordinator_failed|shared_address|broker_slow|certificate_expires|disk_full|draining|waiting_room_keeps_records\"}) > 0"
         for: "15m"
         labels:
           severity: "warning"

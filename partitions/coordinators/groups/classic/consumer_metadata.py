@@ -16,6 +16,7 @@ from partitions import wire
 from partitions.coordinators.groups.classic.members import ClassicMember
 from partitions.coordinators.runtime.state import BadRecord
 from partitions.wire.errors import MalformedFrame
+from raftlog.only_reads import only_reads
 
 CONSUMER: Final = "consumer"
 """Consumers send this protocol type in JoinGroup, unlike Kafka Connect's workers, for example."""
@@ -79,6 +80,7 @@ def _decode(kind: type[_M], data: bytes) -> _M:
         raise BadRecord(str(error)) from error
 
 
+@only_reads
 def topics_of(protocol_type: str | None, members: Iterable[ClassicMember]) -> frozenset[str] | None:
     """Return the topics to which any member subscribes, or None if that is unknown and could be any
     topic.

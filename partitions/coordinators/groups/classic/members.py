@@ -82,6 +82,7 @@ class ClassicMember:
         return self.join_ticket is not None or self.sync_ticket is not None
 
     @property
+    @only_reads
     def has_joined(self) -> bool:
         """Return whether a rebalance need not wait for this member, because it has rejoined or lost
         its connection."""

@@ -28,6 +28,7 @@ from partitions.coordinators.groups.share.state_records import (
     UpdateKey,
 )
 from partitions.coordinators.runtime.coordinator import CoordinatorState, PartitionCoordinator
+from partitions.coordinators.runtime.guard import answers_later
 from partitions.coordinators.runtime.state import Done, StateChange
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import Replica
@@ -85,7 +86,6 @@ class ShareStateCoordinator(PartitionCoordinator):
         self._remind = remind
         self._present_epoch = present_epoch
         super().__init__(replica, reactor, state_records, self._apply, later)
-        self._start()
 
     def _apply(self, change: StateChange) -> None:
         if isinstance(change.key, UpdateKey):
@@ -158,6 +158,7 @@ class ShareStateCoordinator(PartitionCoordinator):
         has none."""
         return self._pending[key] if key in self._pending else self.committed.get(key)
 
+    @only_reads
     def of_group(self, group_id: str) -> dict[ShareKey, ShareSnapshot]:
         """Return a copy of the committed delivery states that this partition of
         `__share_group_state` has for a share group, one for each topic partition."""
@@ -210,6 +211,7 @@ class ShareStateCoordinator(PartitionCoordinator):
 
     # --- requests
 
+    @answers_later(None)
     def look(self, key: ShareKey, done: OnSnapshot) -> None:
         """Call `done` with a share partition's committed state, or None if it has none. Unlike
         `read`, this stores no leader epoch, and so fences no partition leader.
@@ -225,6 +227,7 @@ class ShareStateCoordinator(PartitionCoordinator):
 
         self.confirm(confirmed)
 
+    @answers_later(None)
     def read(
         self,
         key: ShareKey,
@@ -253,6 +256,7 @@ class ShareStateCoordinator(PartitionCoordinator):
         value = self._next(known, value.surviving(histories)._replace(leader_epoch=leader_epoch))
         self._write(key, value, lambda error: done(error, None if error else value))
 
+    @answers_later()
     def write(
         self, key: ShareKey, value: ShareSnapshot, done: Done, *, is_update: bool = False
     ) -> None:
@@ -283,6 +287,7 @@ class ShareStateCoordinator(PartitionCoordinator):
         else:
             done(ErrorCode.INVALID_REQUEST)
 
+    @answers_later()
     def begin_at(self, key: ShareKey, start: int, done: Done) -> None:
         """Reset the start offset of the share partition `key` to `start`, on behalf of an
         administrator. This raises the state epoch (KIP-932), so that writes are refused from a
@@ -299,6 +304,7 @@ class ShareStateCoordinator(PartitionCoordinator):
         value = ShareSnapshot(DurableState(start), 0, state_epoch, leader_epoch, deleted=deleted)
         self._write(key, self._next(known, value), done)
 
+    @answers_later()
     def delete(self, key: ShareKey, done: Done) -> None:
         """Delete a share partition's state, and call `done` when that is committed. A missing state
         is no error."""
@@ -316,7 +322,7 @@ class ShareStateCoordinator(PartitionCoordinator):
         for key in [each for each in self._updates if self.get(each) is None]:
             self._write(key, None, lambda error: None)
         keys = list(self.committed)  # later ones may be of topics that are not in the answer
-        self._know_topics(lambda topics: self._in_slices(self._keep(keys, topics)))
+        self._know_topics(self.guard.callback(lambda ids: self._in_slices(self._keep(keys, ids))))
 
     def _keep(self, keys: list[ShareKey], topics: Container[bytes]) -> Iterator[None]:
         for some in slices(keys, SLICE_KEYS):

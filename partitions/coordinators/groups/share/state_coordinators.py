@@ -68,6 +68,7 @@ from raftlog.cbor_schema import (
     Text,
     tuple_of,
 )
+from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
 
@@ -155,6 +156,7 @@ class ShareStateCoordinators(Coordinators[ShareStateCoordinator]):
             self._present_epoch,
         )
 
+    @only_reads
     def _present_epoch(self, key: ShareKey) -> int:
         return self._rewinds.present_epoch(self._rewinds.group_of(key.topic_id, key.partition))
 
@@ -289,10 +291,11 @@ class ShareStates:
                 node, "list_share_states", [group_id], answered, TIMEOUT_US, answer=_LIST
             )
 
+    @only_reads
     def _serve_list(self, sender: ReplicaId, values: Any, on_answer: OnAnswer) -> None:
         (group_id,) = values
         try:
-            coordinators = self._coordinators.all(complete=True)
+            coordinators = self._coordinators.all()
         except KafkaError as error:
             on_answer(RpcAnswer([int(error.code), []]))
             return

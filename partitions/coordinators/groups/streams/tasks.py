@@ -11,6 +11,8 @@ from collections.abc import Iterable
 from enum import IntEnum
 from typing import NamedTuple, TypeAlias
 
+from raftlog.only_reads import only_reads
+
 
 class TaskRole(IntEnum):
     """A member holds a task in one of these roles. Only the active task processes records."""
@@ -40,6 +42,7 @@ def in_role(task: Task, role: TaskRole) -> Task:
     return SubtopologyRole(role, task[0].subtopology), task[1]
 
 
+@only_reads
 def by_subtopology(tasks: Tasks, role: TaskRole) -> dict[str, list[int]]:
     """Return the sorted partition numbers of the tasks in this role, by subtopology."""
     found: dict[str, list[int]] = {}

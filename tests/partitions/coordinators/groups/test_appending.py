@@ -22,6 +22,7 @@ from partitions.coordinators.groups.records import (
     encode_group,
 )
 from partitions.coordinators.runtime.appending import Appender
+from partitions.coordinators.runtime.guard import CoordinatorGuard
 from partitions.coordinators.runtime.loading import Loader
 from partitions.coordinators.runtime.open_changes import OpenChanges, Producer
 from partitions.coordinators.runtime.state import StateChange
@@ -118,7 +119,8 @@ class Partition:
         self.log.max_message_bytes = 600
         self.books = CommittedGroups()
         self.open = OpenChanges(self.books.apply, records.size_of)
-        self.appender = Appender(self.log, self.reactor, records, self.open, self._lost)
+        guard = CoordinatorGuard(self.reactor, "coordinator", pytest.fail)
+        self.appender = Appender(self.log, guard, records, self.open, self._lost)
         self.count = 0
         self.acknowledged: dict[Key, int] = {}
         """The last change of each key that was acknowledged, by its number."""
