@@ -310,7 +310,8 @@ class Kafka:
         """
         from .fixture.rebalance import JoiningConsumer
 
-        self._rebalances.append(rebalance := JoiningConsumer(self._admin, group))
+        command = _command("partitions.fixture.join_group")
+        self._rebalances.append(rebalance := JoiningConsumer(self._admin, group, command))
         if wait:
             rebalance.wait()
 

@@ -14,6 +14,7 @@ import pytest
 from confluent_kafka import Consumer
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from partitions.fixture.rebalance import JoiningConsumer
 from partitions.testbroker import kafka_broker
 from tests.isolation import python_path
 from tests.live.cluster import ROOT
@@ -215,6 +216,38 @@ def test_a_cooperative_rebalance_leaves_no_member() -> None:
             rebalance = thread.submit(kafka.rebalance, "billing")
             wait_for(lambda: consumer.poll(0.1) or rebalance.done(), PATIENCE_S, "the rebalance")
             rebalance.result()
+            assert [member.id for member in kafka._admin.members()] == [consumer.memberid()]
+
+
+FREEZING = """
+import ctypes, confluent_kafka
+
+class Frozen(confluent_kafka.Consumer):
+    def close(self):
+        ctypes.PyDLL(None).sleep(600)  # This keeps the GIL, as librdkafka does.
+
+confluent_kafka.Consumer = Frozen
+from partitions.fixture import join_group
+join_group.CLOSE_S = 1
+join_group.main()
+"""
+
+
+@pytest.mark.guard
+def test_a_rebalance_survives_a_consumer_that_freezes() -> None:
+    assigned = []
+    with kafka_broker() as kafka, ThreadPoolExecutor(1) as thread:
+        admin = AdminClient(kafka.client_settings() | {"log_level": 0})
+        admin.create_topics([NewTopic("orders", 2)])["orders"].result(PATIENCE_S)
+        settings = {"group.id": "billing", "heartbeat.interval.ms": 100}
+        with Consumer(kafka.client_settings() | settings) as consumer:
+            consumer.subscribe(["orders"], on_assign=lambda _, given: assigned.extend(given))
+            wait_for(lambda: consumer.poll(0.1) or assigned, PATIENCE_S, "an assignment")
+            joining = JoiningConsumer(kafka._admin, "billing", [sys.executable, "-c", FREEZING])
+            rebalance = thread.submit(joining.wait)
+            wait_for(lambda: consumer.poll(0.1) or rebalance.done(), PATIENCE_S, "the rebalance")
+            rebalance.result()
+            assert joining._process.returncode == -signal.SIGALRM
             assert [member.id for member in kafka._admin.members()] == [consumer.memberid()]
 
 
