@@ -12,6 +12,8 @@ from metadata.cluster.records import FirstUser
 from metadata.input.text import shell_word
 from metadata.settings.tiering.url import ObjectStoreUrl
 from partitions.tools.errors import Failed
+from partitions.tools.notices import note
+from partitions.tools.provisioning import small_disks
 from partitions.tools.provisioning.formatting import format_directory
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import FILE_NAME, Properties, Voter, read_properties
@@ -37,6 +39,7 @@ def prepare(
     cluster's layout (`plan`). It is updated to record which directories are formatted. `of_test`
     has the settings that a test has given to the pytest fixture.
     """
+    of_disk = _disk_settings(plan, kept_in.parent, of_test or {})
     voters = tuple(
         Voter(broker.id, broker.directory, broker.peer.host, broker.peer.port)
         for broker in plan.voters
@@ -47,7 +50,7 @@ def prepare(
     refused = {}
     for broker in plan.brokers:
         broker.config.parent.mkdir(parents=True, exist_ok=True)
-        wanted = plans.settings(broker, len(plan.brokers), fsync=fsync) | of_store
+        wanted = plans.settings(broker, len(plan.brokers), fsync=fsync) | of_store | of_disk
         if plan.secure:
             wanted |= security.broker_settings(broker)
         broker.config.write_text(plans.toml({**wanted, **(of_test or {})}), encoding="utf-8")
@@ -67,6 +70,20 @@ def prepare(
     made = [broker.id for broker in plan.brokers if broker.id not in refused]
     plans.save(plan.with_formatted(made), kept_in)
     return refused
+
+
+def _disk_settings(plan: DevPlan, root: Path, of_test: Mapping[str, str]) -> dict[str, int]:
+    """Return the settings for a small disk. Raises PreconditionFailed if a new cluster cannot fit.
+
+    One that has data starts anyway, so that its topics can be read or deleted.
+    """
+    nodes = len(plan.brokers)
+    settings, shortage = small_disks.fit(root, nodes, plans.wal_segment_bytes(nodes), of_test)
+    if shortage and not any(broker.formatted for broker in plan.brokers):
+        raise shortage
+    if shortage:
+        note(f"quorate: warning: the brokers may refuse writes: {shortage.reason}")
+    return settings
 
 
 def _store_settings(folder: Path, *, wanted: bool) -> dict[str, str | int | bool]:

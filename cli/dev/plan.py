@@ -30,6 +30,7 @@ VOTERS_MAX = 3
 CONSUMER_HEARTBEAT_MS = 500
 """Consumers heartbeat often, because that is how they learn of changes in their group."""
 ONE_NODE_WAL_SEGMENT_BYTES = 16 * 1024 * 1024
+DEFAULT_WAL_SEGMENT_BYTES = 64 * 1024 * 1024
 PLAN_FILE = "dev.json"
 FORMAT = 2
 """The plan file's version. Format 1 did not record which directories were formatted."""
@@ -234,9 +235,16 @@ def settings(broker: BrokerPlan, nodes: int, *, fsync: bool) -> dict[str, str | 
     if broker.store is not None:
         wanted["store.listener"] = str(broker.store)
     if nodes == 1:
-        # Small WAL segments start faster: two are preallocated before the first write.
-        wanted["wal.part.bytes"] = ONE_NODE_WAL_SEGMENT_BYTES
+        wanted["wal.part.bytes"] = wal_segment_bytes(nodes)
     return wanted if fsync else {**wanted, "unsafe.no.fsync": True}
+
+
+def wal_segment_bytes(nodes: int) -> int:
+    """Return the size of the brokers' WAL segments on a large disk.
+
+    Small ones start faster, because two are preallocated before the first write.
+    """
+    return ONE_NODE_WAL_SEGMENT_BYTES if nodes == 1 else DEFAULT_WAL_SEGMENT_BYTES
 
 
 def toml(wanted: dict[str, str | int | bool]) -> str:

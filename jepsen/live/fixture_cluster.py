@@ -22,7 +22,7 @@ from metadata.cluster.records import FirstUser
 from partitions import wire
 from partitions.client import Address, Client, CoordinatorDestination
 from partitions.tools.client_settings.security import parse
-from partitions.tools.provisioning import fixture_settings, security
+from partitions.tools.provisioning import fixture_settings, security, small_disks
 from partitions.tools.provisioning.formatting import format_directory
 from raftlog import system
 from raftlog.disk.properties import Properties, Voter
@@ -82,6 +82,7 @@ class Brokers(Quorate):
         self._proxies = links
         self._fixed_address = ""
         self._of_test = of_test or {}
+        self._disk = small_disks.fit(directory, len(nodes), WAL_SEGMENT_BYTES, self._of_test)
         self._keys = self.directory / security.FOLDER if secure else None
         self._own_ports = {node: self.free_port() for node in nodes}
         links.only_for_clients.update(self.clients.values())
@@ -118,6 +119,7 @@ class Brokers(Quorate):
             # One test's faults would keep a broker from leading in the next ones.
             "broker.drain.automatic.enable": False,
             **(security.broker_settings(self._keys, node) if self._keys else {}),
+            **self._disk.settings,
             **self._of_test,
         }
 
@@ -125,10 +127,13 @@ class Brokers(Quorate):
         return self.directory / f"broker-{node}" / "data"  # as in `quorate dev`
 
     def start(self) -> None:
-        """Start the brokers, and wait until they serve. Raises SettingsRefused and Unsuitable."""
+        """Start the brokers, and wait until they serve. Raises SettingsRefused, PreconditionFailed
+        and Unsuitable."""
         for node in self.nodes:
             self._configure(node)
         fixture_settings.check(self._of_test, self._config(self.nodes[0]))
+        if self._disk.shortage:
+            raise self._disk.shortage
         hosts = {node: self.links.address(node) for node in self.nodes}
         users: tuple[FirstUser, ...] = ()
         if self._keys:

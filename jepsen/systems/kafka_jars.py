@@ -9,7 +9,10 @@ import subprocess
 from pathlib import Path
 from typing import NamedTuple
 
-CACHE = Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache").expanduser()
+from metadata.input.files import expanded
+
+CACHE = expanded(os.environ.get("XDG_CACHE_HOME") or "~/.cache")
+"""It still begins with `~` if the user has no home directory."""
 JARS = CACHE / "quorate" / "kafka"
 POM = Path(__file__).with_suffix(".xml")
 COMPLETE = ".complete"
@@ -36,6 +39,8 @@ def install(pom: Path = POM, jars: Path = JARS) -> None:
     for program in ("java", "mvn"):
         if shutil.which(program) is None:
             raise MissingTool(f"{program} is not installed")
+    if str(jars).startswith("~"):
+        raise MissingTool("there is no home directory for Kafka's jars: set XDG_CACHE_HOME")
     complete = jars / COMPLETE
     if complete.exists() and complete.read_text() == pom.read_text():
         return

@@ -6,6 +6,7 @@ URL is in a file beside the profiles, and is valid only while `quorate dev` hold
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import os
 from collections.abc import Iterator
@@ -27,6 +28,8 @@ def published(url: str) -> Iterator[None]:
     """Tell other commands, through a file, that the schema registry of `quorate dev` is at `url`,
     for as long as the body of the `with` statement runs. Raises OSError."""
     path = _path()
+    if str(path).startswith("~"):
+        raise FileNotFoundError(errno.ENOENT, "there is no home directory", str(path))
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     draft = path.with_name(f".{path.name}.{os.getpid()}")
     with draft.open("wb", buffering=0) as file:

@@ -252,7 +252,7 @@ def test_one_broker_alone_takes_less_disk(tmp_path: Path) -> None:
         (first, *_) = plans.create(tmp_path, nodes, 9092).brokers
         settings = load_settings(plans.toml(plans.settings(first, nodes, fsync=True)))
         part_bytes.append(settings.integer("wal.part.bytes"))
-    assert part_bytes == [16 << 20, 64 << 20]
+    assert part_bytes == [16 << 20, 64 << 20] == list(map(plans.wal_segment_bytes, (1, 3)))
 
 
 def test_a_picked_port_is_for_the_broker_and_no_other_cluster(
