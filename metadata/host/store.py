@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import os
 from abc import abstractmethod
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import (
     AbstractAsyncContextManager,
     AbstractContextManager,
@@ -490,6 +490,7 @@ class Store(AuthMethods):
         """Fail all pending and future calls with Closed, because the store's `async with` block has
         ended."""
         self._calls.end(Closed("this store was closed: its `async with` block has ended"))
+        self._end_views()
 
     def fail(self, error: Closed) -> None:
         """Fail all pending and future calls with `error`, because a background task of the store
@@ -497,6 +498,16 @@ class Store(AuthMethods):
         log.error("the store has ended", reason=str(error), exc_info=error.__cause__)
         self.failure = error
         self._calls.end(error)
+        self._end_views()
+
+    def _end_views(self) -> None:
+        for end in self._on_end:
+            end()
+
+    @cached_property
+    def _on_end(self) -> set[Callable[[], None]]:
+        """Return the functions that end the open views."""
+        return set()
 
     failure: Closed | None = None
     """What closed the store; None while it is open, and after a normal close."""

@@ -48,6 +48,8 @@ class ViewStore(Protocol):
     nursery: trio.Nursery
     failure: Closed | None
 
+    @property
+    def _on_end(self) -> set[Callable[[], None]]: ...
     async def _read(self, wanted: Range, max_age_ms: int | None) -> tuple[int, list[Any]]: ...
     def _watch(
         self, key: bytes, end: bytes | None, after: int | None
@@ -201,13 +203,10 @@ class _Follower:
         self.view._confirm(since)
 
     async def run(self) -> None:
-        try:
-            with self.scope:
-                async with trio.open_nursery() as nursery:
-                    nursery.start_soon(self._report_staleness)
-                    await self._keep_current()
-        finally:
-            self.end()
+        with self.scope:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._report_staleness)
+                await self._keep_current()
 
     def end(self) -> None:
         self.scope.cancel()
@@ -267,7 +266,10 @@ async def view_of(store: ViewStore, wanted: Range, new_view: Callable[[], V]) ->
     follower = _Follower(store, wanted, view)
     await follower.load()
     store.nursery.start_soon(follower.run)
+    # A failure cancels the follower before its reason is known, so the store ends the view.
+    store._on_end.add(follower.end)
     try:
         yield view
     finally:
+        store._on_end.remove(follower.end)
         follower.end()

@@ -6,7 +6,7 @@ import asyncio
 import subprocess
 import sys
 import threading
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import partial
 
 import pytest
@@ -45,6 +45,21 @@ def test_a_coroutine_runs_to_its_end_on_the_callers_loop(loop, where):
     with pytest.raises(Closed, match="the store has ended"):
         run_until_failure(loop, where, stop)
     assert told == [(Closed, threading.current_thread())]
+
+
+def test_a_view_tells_why_its_member_has_ended(where):
+    with ExitStack() as stack:
+        store = stack.enter_context(blocking.open(*where))
+        view = stack.enter_context(store.view("a"))
+        errors = []
+        view_fails = view._fail
+        view._fail = lambda error: errors.append(error) or view_fails(error)
+        where[0].rename(where[0].with_name("moved"))
+        with pytest.raises(Closed, match="the store has ended"):
+            list(view.changes(timeout=PATIENCE_S))
+        assert all("the store has ended" in str(each) for each in errors)
+        with suppress(Closed):
+            stack.close()
 
 
 async def exit_later(error):
