@@ -304,7 +304,9 @@ def draw(directory: Path) -> bytes:
     """Render the HTML report of a run, even an unfinished one. Raise Unsuitable if it has no
     results."""
     history = directory / HISTORY
-    return report(read_results(directory), files.Recording(history) if history.exists() else ())
+    linked = [each.name for each in (history, *sorted(directory.glob("*.log"))) if each.exists()]
+    ops = files.Recording(history) if history.exists() else ()
+    return report(read_results(directory), ops, linked)
 
 
 def injectable(

@@ -70,6 +70,10 @@ def judge_orders(orders: VersionOrders) -> Verdict:
         "operations": dict(Counter(map(itemgetter(1), orders.invoked.values()))),
         "logs": len(orders.logs),
         "sent": sum(len(log.writer) for log in orders.logs),
+        "acknowledged": sum(
+            number in orders.acknowledged for log in orders.logs for number in log.writer.values()
+        ),
+        "lost": sum(len(log.losses) for log in logs),
         "there": sum(log.count_remaining() for log in logs),
         "polled": sum(len(log.read) for log in orders.logs),
         "anomalies": counts,

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import starmap
 from typing import Any, Final
+from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
 from jepsen.faults.schedule import DEFAULT_FAULTS
@@ -27,9 +29,9 @@ EFFECTS: Final = {True: "yes", False: "no effect", None: "not checked"}
 
 
 @gc_disabled()
-def report(results: Mapping[str, Any], history: Iterable[Op]) -> bytes:
+def report(results: Mapping[str, Any], history: Iterable[Op], files: Sequence[str] = ()) -> bytes:
     """Render a run's report. `results` is the content of `results.json`; `history` is read several
-    times."""
+    times. The report links to the `files`, which lie beside it."""
     name = f"{results['system']} {results['workload']}"
     verdict = results["verdict"] if results["ended"] else {"anomalies": {}, "figures": {}}
     found, counts = verdict["anomalies"], verdict["figures"].get("anomalies", {})
@@ -39,6 +41,7 @@ def report(results: Mapping[str, Any], history: Iterable[Op]) -> bytes:
         name if "file" in results else f"{name}, seed {results['seed']}",
         element("h1", f"{name} ", badge(results)),
         *_head(results),
+        *_files(files),
         *losses.section(lost, faults, results),
         *anomalies.section(found, counts, lines),
         *_availability(results),
@@ -106,6 +109,12 @@ def _head(results: Mapping[str, Any]) -> Iterator[Element]:
         ),
     )
     yield element("p", "Again: ", element("code", results.get("again") or command(results)))
+
+
+def _files(names: Sequence[str]) -> Iterator[Element]:
+    if names:
+        links = (element("a", name, href=quote(os.fsencode(name))) for name in names)
+        yield element("p", "Files: ", *links, class_="moments")
 
 
 def _availability(results: Mapping[str, Any]) -> Iterator[Element]:

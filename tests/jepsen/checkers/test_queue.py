@@ -279,3 +279,9 @@ def test_a_value_that_is_sent_twice_is_no_history_of_this_workload() -> None:
 def test_records_that_are_gone_are_not_counted_as_there(later, sent, there, polled):
     figures = judge(history(send("0a 1b 2c"), poll("0a 1b"), *later)).figures
     assert (figures["sent"], figures["there"], figures["polled"]) == (sent, there, polled)
+
+
+@pytest.mark.parametrize("read, lost", [("0a 1b 2c", 0), ("0a 2c", 1)])
+def test_a_failed_send_is_neither_acknowledged_nor_lost(read, lost):
+    figures = judge(history(send("0a 1b 2c"), send("d", end=FAIL), *final(read))).figures
+    assert (figures["sent"], figures["acknowledged"], figures["lost"]) == (4, 3, lost)

@@ -122,6 +122,7 @@ def test_the_run_and_its_nodes_end(tmp_path, case):
     assert done.returncode == code, done.stdout + done.stderr
     report = runs.draw(tmp_path / "store" / "latest").decode()
     assert said in report
+    assert ('href="1.log"' in report) == (method != "__init__")
     assert ("stop failed" in report) == (method == "stop")
     for text in (report, done.stderr):
         assert ("a fault may still be in force: pause" in text) == (method == "pause")
