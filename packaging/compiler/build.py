@@ -31,6 +31,7 @@ ROOT: Final = HERE.parent.parent
 sys.path.insert(0, str(ROOT))
 
 from raftlog.launcher import VARIABLE, choice, compiled  # noqa: E402
+from raftlog.system import cgroup_memory_limits  # noqa: E402
 
 CHECKOUT: Final = Path(compiled.FOLDER).resolve()
 PACKAGES: Final = ("raftlog", "metadata", "partitions", "jepsen")
@@ -50,6 +51,8 @@ RUNTIME_FLAGS: Final = ("-O1",)
 UNIT_BYTES: Final = 3_000_000
 """C for one run of the compiler. Each run reads all declarations."""
 JOBS_MAX: Final = 16
+JOB_BYTES: Final = 300 * 1024 * 1024
+"""The memory to allow for one run of the C compiler."""
 MYPY_RELEASE: Final = "2.5"
 OWN_MYPY: Final = ROOT / "build" / f"mypy-{MYPY_RELEASE}{EXTENSION_SUFFIXES[0].removesuffix('.so')}"
 """Where `install_mypy` puts it."""
@@ -172,8 +175,10 @@ def _units(folder: Path) -> dict[str, tuple[str, ...]]:
 
 
 def _cores() -> int:
+    """Return how many compilers may run at once, within a container's memory limit."""
     usable = getattr(os, "sched_getaffinity", None)
-    return min(JOBS_MAX, len(usable(0)) if usable else os.cpu_count() or 1)
+    fitting = [max(1, size // JOB_BYTES) for size, _ in cgroup_memory_limits()]
+    return min(JOBS_MAX, len(usable(0)) if usable else os.cpu_count() or 1, *fitting)
 
 
 def link(folder: Path, library: Path) -> None:

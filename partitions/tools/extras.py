@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import shlex
+import sys
 from collections.abc import Mapping
 from importlib.util import find_spec
+from pathlib import Path
 from typing import Final
 
 from partitions.tools.errors import PreconditionFailed
@@ -29,13 +32,22 @@ def missing(what: str, extra: str, packages: Mapping[str, str]) -> str | None:
     absent = [package for module, package in packages.items() if not _is_installed(module)]
     if not absent:
         return None
-    return (
-        f"{what} needs the extra `{extra}`: pip install {' '.join(absent)} (docs/start/install.md)"
-    )
+    command = shlex.join([*_installer(), *absent])
+    return f"{what} needs the extra `{extra}`: {command} (docs/start/install.md)"
+
+
+def _installer() -> list[str]:
+    """Return the command that adds packages here. The environments of pipx and uv have no pip."""
+    environment = Path(sys.prefix)
+    if (environment / "pipx_metadata.json").exists():
+        return ["pipx", "inject", environment.name]
+    if (environment / "uv-receipt.toml").exists():
+        return ["uv", "pip", "install", "--python", sys.executable]
+    return ["pip", "install"]
 
 
 def require(what: str, extra: str, packages: Mapping[str, str]) -> None:
-    """Raise PreconditionFailed, with a `pip install` line, if one of `packages` is not installed.
+    """Raise PreconditionFailed, with a command to run, if one of `packages` is not installed.
     They belong to quorate's optional pip extra `extra`, and `what` names the feature that needs
     them."""
     if sentence := missing(what, extra, packages):

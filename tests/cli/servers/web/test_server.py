@@ -172,3 +172,13 @@ def test_missing_packages_are_named() -> None:
     packages = {"trio": "trio", "absent_one.part": "one", "absent_two": "two"}
     assert "`x`: pip install one two (" in extras.missing("It", "x", packages)
     assert extras.missing("It", "console", extras.CONSOLE) is None
+
+
+@pytest.mark.parametrize(
+    "marker, command",
+    [("pipx_metadata.json", ": pipx inject "), ("uv-receipt.toml", ": uv pip install --python ")],
+)
+def test_the_hint_fits_the_installer(tmp_path, monkeypatch, marker, command) -> None:
+    (tmp_path / marker).touch()
+    monkeypatch.setattr("sys.prefix", str(tmp_path))
+    assert command in extras.missing("It", "x", {"absent": "one"})
