@@ -252,6 +252,10 @@ def test_a_time_without_a_zone_gets_none(topics):
     assert "several types make JSON of x" in topics.sql("select x from t")[1]
     assert "type timestamptz" in topics.refusal("from t", "--schema=t=x timestamp")
     assert len(topics.sql("select x from t", "--schema=t=x text")[0]) == 2
+    kept = "--schema=t=x timestamptz", "--errors=keep"
+    assert topics.sql("select count(date_trunc('day', x)), count(_error) from t", *kept)[0] == [
+        [1, 1]
+    ]
 
 
 def test_the_errors_can_be_caught_by_their_public_names(topics):
