@@ -134,7 +134,7 @@ class LiveNemesis:
                 self.in_force.append(kind)
                 self._note(kind, None, None)
                 fault = self._faults[name]
-                system = WithKnownLeader(self._system, leader)
+                system = cast("System", WithKnownLeader(self._system, leader))
                 whom = await self._inject(name, fault.begin, system)
                 if leader in fault.halted():
                     leader = None

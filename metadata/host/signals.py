@@ -52,5 +52,6 @@ def _following(number: signal.Signals, callback: Callable[[str], None]) -> Itera
     finally:
         handler.callbacks.remove(callback)
         # If the program has replaced the handler meanwhile, its new one stays.
-        if not handler.callbacks and signal.getsignal(number) is handler:
+        is_replaced = signal.getsignal(number) is not handler
+        if not (handler.callbacks or is_replaced):
             signal.signal(number, handler.own)
