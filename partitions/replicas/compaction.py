@@ -19,8 +19,15 @@ from partitions.internal_topics import CONSUMER_OFFSETS, INTERNAL_TOPICS
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.offline import offline_if_damaged
 from partitions.replicas.replica import PartitionReplica
+from partitions.storage.compaction import bounds
 from partitions.storage.compaction.adoption import Compactable
-from partitions.storage.compaction.job import CompactionFailure, CompactionJob, CompactionResult
+from partitions.storage.compaction.job import (
+    CompactionFailure,
+    CompactionJob,
+    CompactionResult,
+    CompactionSource,
+)
+from partitions.storage.states.transactions import AbortedTransaction
 from raftlog.boundary import boundary_of
 from raftlog.errors import ReadFailed, WouldBlock
 from raftlog.seams import Reactor
@@ -71,6 +78,14 @@ class CompactionStatistics:
         self.last_ended_ms = 0
 
 
+class _JobInput(NamedTuple):
+    """The fields of a `CompactionJob` that say what it reads."""
+
+    sources: tuple[CompactionSource, ...]
+    aborted: tuple[AbortedTransaction, ...]
+    reads_markers: bool
+
+
 class CompactedPartition:
     """What this broker knows about the compaction of one of its replicas."""
 
@@ -96,6 +111,11 @@ class CompactedPartition:
         self._wanted_end = 0
         self._is_rewritten = False
         """Whether it was compacted since an operator last set `compaction.requested.ms`."""
+        self._due_end = 0
+        """Where the last job would have ended without its bounds. Jobs are due up to there."""
+        self._crowded_at: int | None = None
+        """While a job is prepared: the offset at which it would have too many aborted
+        transactions."""
 
     @property
     def dirty_ratio(self) -> float:
@@ -121,6 +141,7 @@ class CompactedPartition:
         self.found = replica.compactable(now_ms - lag_ms if lag_ms else _ANY_TIME)
         self.is_due = is_wanted(self.found, self.dirty_ratio, config, now_ms)
         self.is_due |= replica.log.compacted.hides_times or self._may_have_old_markers()
+        self.is_due |= self.found.dirty_bytes > 0 and self.found.dirty_from < self._due_end
         if self._wanted_ms > self.completed_ms:
             self._carry_out()
 
@@ -147,6 +168,23 @@ class CompactedPartition:
             self.completed_ms = self._wanted_ms
         elif is_complete or found.is_blocked:
             self.is_due = True
+
+    def next_job(self) -> _JobInput:
+        """Select what the next job reads, within `bounds`. After WouldBlock, call this again."""
+        log, found = self.replica.log, self.found
+        sources = bounds.job_sources(found, None)
+        if self._crowded_at is None:
+            aborted = log.aborted_between(sources[0].base, sources[-1].end, bounds.ABORTED_PER_JOB)
+            if aborted and len(aborted) >= bounds.ABORTED_PER_JOB:
+                self._crowded_at = aborted[-1].last_offset
+        reads_markers = self._crowded_at is not None
+        if reads_markers:
+            sources = bounds.job_sources(found, self._crowded_at)
+            # These have records before the job's end, and their markers after it.
+            aborted = log.aborted_between(sources[-1].end, sources[-1].end)
+        self._crowded_at = None
+        self._due_end = found.sources[-1].end if len(sources) < len(found.sources) else 0
+        return _JobInput(sources, aborted, reads_markers)
 
     def done(self, job: CompactionJob) -> None:
         """Record that the replica now uses the files which `job` has written."""
@@ -261,10 +299,9 @@ class Compactions:
 
     def _compact(self, each: CompactedPartition) -> None:
         replica, settings, now_ms = each.replica, self.settings, self._reactor.wall_ms()
-        sources = each.found.sources
         try:
             with replica.nowait():
-                aborted = replica.log.aborted_between(sources[0].base, sources[-1].end)
+                sources, aborted, reads_markers = each.next_job()
         except WouldBlock as error:
             self._at_work.add(replica.group)
             error.wait(partial(self._has_read, each))
@@ -280,11 +317,12 @@ class Compactions:
             generation=replica.log.compacted.begin(now_ms),
             now_ms=now_ms,
             delete_retention_ms=replica.config.delete_retention_ms,
-            segment_bytes=replica.config.segment_bytes,
+            segment_bytes=bounds.file_bytes(sources, replica.config.segment_bytes),
             key_map_bytes=settings.key_map_bytes // settings.jobs_max,
             bytes_per_second=settings.bytes_per_second / settings.jobs_max,
             free_bytes_min=floor,
             drops_markers_at_once=replica.topic in INTERNAL_TOPICS,
+            reads_markers=reads_markers,
         )
         self._at_work.add(replica.group)
         self._compactor.start(job, partial(self._done, each, job, self._reactor.now_us()))

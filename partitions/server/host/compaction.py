@@ -106,7 +106,8 @@ def _limit_s(job: CompactionJob) -> float:
     """
     size = sum(source.size for source in job.sources)
     rounds = 1 + size // job.key_map_bytes
-    return START_S + 2 * size * rounds / min(SLOWEST_BYTES_PER_SECOND, job.bytes_per_second)
+    passes = 2 * rounds + job.reads_markers
+    return START_S + size * passes / min(SLOWEST_BYTES_PER_SECOND, job.bytes_per_second)
 
 
 async def _ask(

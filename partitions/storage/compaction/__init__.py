@@ -13,6 +13,7 @@ The log knows the files, and a child process does the work. Start reading at `pa
              memory           what fits into the broker's memory limit
     log      part, files      the compacted files of one log, and reads from them
              adoption         what can be compacted, and whether a result still fits
+             bounds           where a job ends that would be too large for its messages
              stream           sends the files to a follower, where `receiving` writes them
     process  process, compact the child process, and the passes of one compaction
              filtering        which records stay, by `latest_positions` and `transactions`

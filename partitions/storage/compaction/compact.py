@@ -87,6 +87,8 @@ class _Rounds:
         """Run one round of the compaction, which covers as much of the dirty part as the map of
         keys can hold."""
         job = self._job
+        if job.reads_markers and not self._writers:
+            self._aborted.read_markers(self._dirty_batches())
         latest = LatestPositions(self._dirty_from)
         if latest.read(self._keyed_batches(), job.key_map_bytes):
             latest.end = self._end
@@ -111,17 +113,20 @@ class _Rounds:
         )
         self._dirty_from = latest.end
 
-    def _keyed_batches(self) -> Iterator[tuple[BatchHeader, memoryview]]:
-        """Yield the dirty part's batches whose keys supersede earlier ones: all but markers and
-        aborted transactions."""
+    def _dirty_batches(self) -> Iterator[tuple[BatchHeader, memoryview]]:
         for source in self._sources:
             if source.end <= self._dirty_from:
                 continue
             for header, batch in self._reader.batches(source):
-                if header.next_offset <= self._dirty_from or header.control:
-                    continue
-                if not self._aborted.contain(header):
+                if header.next_offset > self._dirty_from:
                     yield header, batch
+
+    def _keyed_batches(self) -> Iterator[tuple[BatchHeader, memoryview]]:
+        """Yield the dirty part's batches whose keys supersede earlier ones: all but markers and
+        aborted transactions."""
+        for header, batch in self._dirty_batches():
+            if not (header.control or self._aborted.contain(header)):
+                yield header, batch
 
     def _rewrite(self, latest: LatestPositions, writer: CompactionWriter) -> tuple[int, int, int]:
         """Write the records that remain. Return the numbers of records read, of records kept, and

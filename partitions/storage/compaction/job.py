@@ -25,7 +25,8 @@ class CompactionJob(NamedTuple):
     dirty_from: int
     """Records below this offset were compacted before, so they have each key at most once."""
     aborted: tuple[AbortedTransaction, ...]
-    """The aborted transactions with records in the sources; all others are committed."""
+    """The aborted transactions with records in the sources; all others are committed. But see
+    `reads_markers`."""
     generation: int
     """A number that makes the names of the new files unique in the directory."""
     now_ms: int
@@ -42,6 +43,9 @@ class CompactionJob(NamedTuple):
     """The new files must leave this much disk space free (`log.dirs.free.bytes.min`)."""
     drops_markers_at_once: bool = False
     """Whether a marker goes with its transaction's last record, without a delete horizon."""
+    reads_markers: bool = False
+    """Whether `aborted` has only the transactions whose markers come after the sources. The others
+    are too many for a message, so they are found by an extra pass over the dirty part."""
 
 
 class CompactedSegment(NamedTuple):

@@ -50,6 +50,7 @@ _JOB = _struct(
     aborted=Items(_struct(AbortedTransaction), ABORTED_MAX),
     bytes_per_second=_Rate(),
     drops_markers_at_once=BOOL,
+    reads_markers=BOOL,
 )
 _RESULT = Tagged(
     (
@@ -61,7 +62,7 @@ _RESULT = Tagged(
 
 def encode_job(job: CompactionJob) -> bytes:
     """Encode a compaction request as a message with a length prefix. Raises SchemaError if it has
-    too many input files or aborted transactions."""
+    too many input files or aborted transactions, which `bounds` prevents."""
     return _frame(cbor2.dumps(_JOB.pack(job)))
 
 

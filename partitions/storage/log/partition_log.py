@@ -999,11 +999,14 @@ class PartitionLog:
         return self._dirty.compactable(self.compacted, self._segments, index, end_offset, newest_ms)
 
     @only_reads
-    def aborted_between(self, low: int, high: int) -> tuple[AbortedTransaction, ...]:
+    def aborted_between(
+        self, low: int, high: int, count_max: int = -1
+    ) -> tuple[AbortedTransaction, ...]:
         """Return the aborted transactions with records at offsets `low` to `high` - 1.
 
         These offsets must be below the last stable offset. There may be millions of results, so
-        after WouldBlock a call with the same arguments continues where it was.
+        after WouldBlock a call with the same arguments continues where it was. The result is
+        in the order of the markers. If it has `count_max` items, there may be more.
         """
         if self._aborted is None or self._aborted[:2] != (low, high):
             self._aborted = low, high, []
@@ -1011,6 +1014,8 @@ class PartitionLog:
         rest = found[-1].last_offset + 1 if found else low
         for count, each in enumerate(reading.aborted_transactions(self._segments, rest, high), 1):
             found.append(each)
+            if 0 <= count_max <= len(found):
+                break
             if count == ABORTED_PER_TURN:
                 self.files.pause()
         self._aborted = None

@@ -82,7 +82,7 @@ class FakeReplica:
             end=120,
             log_start_offset=0,
             roll=self.roll,
-            aborted_between=lambda low, high: (),
+            aborted_between=lambda low, high, count_max: (),
             config=SimpleNamespace(segment_ms=HOUR_MS),
             roll_after=lambda age_ms, now_ms: None,
         )
