@@ -240,24 +240,26 @@ class Cloud:
             time.sleep(backoff.next())
 
     def list(self, folder: str, after: str) -> ObjectListing:
-        """Return one page of the objects below `folder` after the key `after`. The server's
-        responses may have few objects or none, so several are requested until the page is full."""
-        offset = self._start + after if after else None
+        """Return one page of the objects below `folder` after the key `after`.
+
+        That usually takes one request, so a page is a little shorter than the server's: GCS counts
+        `after` itself, and one more object has to show that others follow. Responses may also have
+        few objects or none, and then several are requested.
+        """
+        offset, size = self._start + after if after else None, PAGE_OBJECTS_MAX - 1
         found: list[ObjectInfo] = []
+        more = False
         with self._errors():
-            chunks = self._store.list(
-                self._start + folder, offset=offset, chunk_size=PAGE_OBJECTS_MAX + 1
-            )
-            for chunk in chunks:
+            for chunk in self._store.list(self._start + folder, offset=offset, chunk_size=size):
                 for each in chunk:
                     key = each["path"].removeprefix(self._start)
                     if is_key(key) and key > after and key != folder:
                         modified_ms = int(each["last_modified"].timestamp() * 1000)
                         found.append(ObjectInfo(key, each["size"], modified_ms))
-                if len(found) > PAGE_OBJECTS_MAX:
+                if more := len(found) > (size if len(chunk) < size else max(1, size // 2)):
                     break
         found.sort()
-        return ObjectListing(tuple(found[:PAGE_OBJECTS_MAX]), len(found) > PAGE_OBJECTS_MAX)
+        return ObjectListing(tuple(found[: min(size, len(found) - more)]), more)
 
     def folders(self, folder: str) -> tuple[str, ...]:
         """Return the names of the folders directly in `folder`, sorted. That also works with a

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable
 from functools import partial
 
-from partitions.object_stores.seam import ObjectStoreError
+from partitions.object_stores.seam import PAGE_OBJECTS_MAX, ObjectStoreError
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.folders import partition_prefix, topic_prefix
 from partitions.storage.remote.index import RemoteIndex
@@ -22,6 +22,7 @@ from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import SETTLE_US, Violation
 from partitions.testing.object_store import MemoryBucket, MemoryObjectStore
 from partitions.testing.tasks import Promise
+from partitions.tiering.turns import RECENT_SEGMENTS
 
 _POLL_US = 50_000
 
@@ -138,10 +139,17 @@ async def check_objects(cluster: SimCluster, topic: str, partitions: int) -> Non
     (the list of segments in the object store) agrees. Raises Violation if an object is lost, or
     after a timeout."""
     give_up = cluster.reactor.now_us() + SETTLE_US
+    bucket = cluster.world.bucket
     for partition in range(partitions):
         while fault := await _fault_of(cluster, topic, partition):
             if cluster.reactor.now_us() > give_up:
-                raise Violation("unsettled-tier", f"{topic}-{partition}: {fault}")
+                lists = [x.log.tier.segments for x in cluster.replicas(topic, partition).values()]
+                take_turns = any(len(each) > RECENT_SEGMENTS for each in lists)
+                if not take_turns or bucket.page_objects == PAGE_OBJECTS_MAX:
+                    raise Violation("unsettled-tier", f"{topic}-{partition}: {fault}")
+                # Older segments get one page in each sweep, which takes too long with tiny pages.
+                bucket.page_objects = PAGE_OBJECTS_MAX
+                give_up = cluster.reactor.now_us() + SETTLE_US
             await cluster.sleep(_POLL_US)
 
 

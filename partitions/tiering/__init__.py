@@ -5,6 +5,7 @@
     scheduler       queues all jobs, and backs off after failures
     claim           decides whether a partition's folder belongs to this log
     garbage         decides which objects may be deleted
+    turns           decides which pages the periodic listings of `leader` and `scrub` cover
     local_copies    deletes local segments that are in the object store
     deleted_topics  deletes the objects of deleted topics
     restore         copies the objects of a restored partition from its source

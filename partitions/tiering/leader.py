@@ -43,6 +43,7 @@ from partitions.tiering.ownership import removal_wait_us
 from partitions.tiering.restore import TieredRestore
 from partitions.tiering.scheduler import Job
 from partitions.tiering.scrub import RemoteScrub
+from partitions.tiering.turns import Turns
 from raftlog.backoff import Backoff, pause_after
 from raftlog.errors import CorruptLog, ReadFailed
 from raftlog.logs import get_logger
@@ -52,8 +53,8 @@ log = get_logger()
 
 SWEEP_INTERVALS_MIN: Final = 4
 SWEEP_INTERVALS_MAX: Final = 128
-"""A leader lists its partition's whole folder to find garbage (a *sweep*) when its term begins and
-after a failure. It repeats that with growing pauses, of up to this many times
+"""A leader lists its partition's folder to find garbage (a *sweep*) when its term begins and after
+a failure. It repeats that with growing pauses, of up to this many times
 `remote.log.manager.task.interval.ms`, because failed uploads and those of a former leader may still
 arrive."""
 REPAIR_INTERVALS_MIN: Final = 2
@@ -140,9 +141,10 @@ class TierLeader:
         delete them. That listing continues after this key."""
         self._sweep_us = 0
         self._sweep_intervals = Backoff(SWEEP_INTERVALS_MIN, SWEEP_INTERVALS_MAX)
-        self._after: str | None = None
-        """The leader lists its partition's whole folder now and then, page by page, to find
-        unneeded objects. That listing continues after this key; None if none is under way."""
+        self._turns = Turns(self._key_before, context.reactor.random)
+        self._unsettled_from = replica.log.tier.end
+        """Every sweep covers the objects from this offset on, because late uploads arrive there.
+        Older ones take turns."""
         self._checked_us = 0
         """When the leader last looked for a manifest above its own, which would mean that someone
         else writes to the folder."""
@@ -363,7 +365,7 @@ class TierLeader:
             self._prefix, self.term, wanted.log_start, wanted.segments, head, wanted.serial
         )
         if wanted.is_off:
-            self._sweep_us, self._after = 0, None
+            self._sweep_us, self._unsettled_from, self._turns.position = 0, 0, None
         if former is not None:
             self._former_heads = [*self._former_heads[-99:], former]  # a sweep finds the others
 
@@ -491,8 +493,14 @@ class TierLeader:
     def _is_sweep_due(self) -> bool:
         return self._context.reactor.now_us() >= self._sweep_us
 
-    def _swept(self) -> None:
-        self._sweep_us = self._time_after(self._sweep_intervals.next())
+    def _swept(self) -> int:
+        """Schedule the next sweep, and return the pause in intervals."""
+        intervals = self._sweep_intervals.next()
+        self._sweep_us = self._time_after(intervals)
+        return intervals
+
+    def _key_before(self, offset: int) -> str:
+        return f"{self._prefix}/{offset:020d}" if offset else ""
 
     async def _remove(self) -> bool:
         heads, self._former_heads = self._former_heads, []
@@ -519,13 +527,25 @@ class TierLeader:
             if not self._trimmed and self._garbage is not None:
                 self._swept_start = garbage.log_start
             return True
-        if self._after is None and not self._is_sweep_due():
-            return False
-        last, more = await self._sweep_page(garbage, self._after or "")
-        self._after = last if more else None
-        if not more and (self._garbage or garbage).serial == garbage.serial:
-            self._swept()
-        return more
+        return await self._sweep_on(garbage)
+
+    async def _sweep_on(self, garbage: RemoteGarbage) -> bool:
+        """Handle the next page of the periodic sweep, and return whether more pages follow."""
+        turns = self._turns
+        if (after := turns.position) is None:
+            if not self._is_sweep_due():
+                return False
+            after = turns.begin(garbage.segments, self._unsettled_from)
+        last, more = await self._sweep_page(garbage, after)
+        if turns.position is None:
+            return True  # Tiering was turned off meanwhile, so the sweep begins again.
+        turns.listed(last if more else None)
+        if turns.position is not None:
+            return True
+        is_current = (self._garbage or garbage).serial == garbage.serial
+        if is_current and self._swept() == SWEEP_INTERVALS_MAX:
+            self._unsettled_from = garbage.segments.end
+        return False
 
     async def _sweep_page(self, garbage: RemoteGarbage, after: str) -> tuple[str, bool]:
         """List one page of the partition's objects after the key `after`, and delete those that

@@ -2,9 +2,10 @@
 copy may be left to repair them.
 
 There are two checks. The *audit* compares the object store's listing with the log's list of remote
-segments, which costs one request for 500 segments. It also checks whether bad objects are intact
-again. The *scrub* reads every byte, slowly, and compares checksums. Each new leader begins it at a
-random segment, so that all are read eventually although leaders change.
+segments, which costs one request for 500 segments. So older segments take turns (`turns`). It also
+checks whether bad objects are intact again. The *scrub* reads every byte, slowly, and compares
+checksums. Each new leader begins it at a random segment, so that all are read eventually although
+leaders change.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from partitions.tiering.checks import (
 )
 from partitions.tiering.job_context import JobContext
 from partitions.tiering.scheduler import Job
+from partitions.tiering.turns import Turns
 from raftlog.backoff import Backoff
 from raftlog.tasks import Call
 from raftlog.types import TERM_JUMP
@@ -73,13 +75,12 @@ class RemoteScrub:
         self._bad = bad
         self._found_bad = found_bad
         self._audit_us = self._scrub_us = self._after(FIRST_INTERVALS)
-        named = replica.log.tier.segments
-        if named and named[len(named) - 1].term // TERM_JUMP < replica.leader_epoch // TERM_JUMP:
-            self._audit_us = 0  # A restored log may name objects that were removed since.
+        self._is_first_after_restore = self._is_restored()
+        if self._is_first_after_restore:
+            self._audit_us = 0
         self._recheck_us = 0
         self._recheck_intervals = Backoff(2 * RECHECK_INTERVALS, AUDIT_INTERVALS)
-        self._listed = 0
-        """The running check of the objects' sizes has covered the segments below this offset."""
+        self._turns = Turns[int](int, context.reactor.random)
         self._ranges: list[tuple[int, int]] = []
         """The running check of the objects' checksums has yet to read these ranges of offsets."""
         self._chunks: dict[RemoteSegment, range] = {}
@@ -89,6 +90,21 @@ class RemoteScrub:
         return (
             self._context.reactor.now_us() + intervals * self._context.queues.limits().interval_us
         )
+
+    def _is_restored(self) -> bool:
+        """Return whether the log was restored or recovered since its last upload. It may then name
+        objects that were removed."""
+        named, term = self._replica.log.tier.segments, self._replica.leader_epoch
+        return bool(named) and named[-1].term // TERM_JUMP < term // TERM_JUMP
+
+    def _urgent_from(self) -> int:
+        """Return the offset from which an audit leaves out no segment."""
+        log, config = self._replica.log, self._replica.config
+        if self._bad or self._is_first_after_restore or self._is_restored():
+            return 0  # Objects are rarely lost alone, and health has to name all of them.
+        if (config.local_ms, config.local_bytes) == (config.retention_ms, config.retention_bytes):
+            return log.tier.end  # A local copy lasts as long as its object, so a repair can wait.
+        return log.files_start
 
     def look(self) -> None:
         """Schedule the checks of the objects' sizes and of their checksums, if they are due. Call
@@ -116,19 +132,25 @@ class RemoteScrub:
         if not self._leads() or now_us < self._audit_us:
             return False
         named = self._replica.log.tier.segments
-        first = next(named.since(self._listed), None)
-        if first is None:
-            self._listed, self._audit_us = 0, self._after(AUDIT_INTERVALS)
-            return False
-        doubtful, end = await compare_page(store, named, first)
-        for segment in doubtful:
-            self._listed = segment.base
-            if not self._leads():
-                return False
-            if fault := await fault_of(store, segment):
-                self._found_bad(segment, fault)
-        self._listed = end
-        return True
+        turns = self._turns
+        if (start := turns.position) is None or (self._bad and not turns.is_whole):
+            start = turns.begin(named, self._urgent_from())
+        end = None
+        if (first := next(named.since(start), None)) is not None:
+            doubtful, end = await compare_page(store, named, first)
+            for segment in doubtful:
+                if turns.is_whole:
+                    turns.position = segment.base  # A failure does not repeat the earlier ones.
+                if not self._leads():
+                    return False
+                if fault := await fault_of(store, segment):
+                    self._found_bad(segment, fault)
+        if self._bad and not turns.is_whole:
+            return True
+        turns.listed(None if end == named.end else end)
+        if turns.position is None:
+            self._is_first_after_restore, self._audit_us = False, self._after(AUDIT_INTERVALS)
+        return turns.position is not None
 
     async def _recheck(self) -> None:
         for segment in sorted(self._bad):

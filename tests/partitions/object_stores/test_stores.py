@@ -461,3 +461,15 @@ def test_a_folder_is_never_created_and_forgets_abandoned_files(tmp_path: Path) -
         with pytest.raises(ObjectStoreDenied, match="there is no folder"):
             request()
     assert not root.exists()
+
+
+async def test_a_page_takes_one_request(
+    open_store: Open, server: S3Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(cloud, "PAGE_OBJECTS_MAX", 10)
+    store, requests = open_store(f"s3://{BUCKET}"), []
+    keys = [f"c/{n:02}" for n in range(30)]
+    await put(store, *keys)
+    server.page_keys = lambda: requests.append("list") or 10
+    assert await keys_of(store, "c") == keys
+    assert len(requests) == 4
