@@ -530,7 +530,7 @@ class Broker:
         """Return the health problems that only this broker can know of. Problems with racks are not
         among them, since anyone can find those in the metadata."""
         node, now_s = self.me.node, self.engine.reactor.wall_ms() / 1000
-        hangs = self.slow_disk.watch.hangs
+        hangs, delays = self.slow_disk.watch.hangs, self.delay_partitions.health()
         return [
             *self._outages(),
             *of_refusals(self.identities.refusals()),
@@ -557,10 +557,8 @@ class Broker:
                 self.services.coordinators.share_states,
             ),
             *of_dead_letters(self.services.dead_letters.stuck(), self.services.share_leader),
-            *of_delay_topics(self.delay_partitions.problems()),
-            *of_delay_topic_contents(
-                self.delay_partitions.keeping(), self.delay_partitions.lacking_partitions()
-            ),
+            *of_delay_topics(delays.problems),
+            *of_delay_topic_contents(delays.keeping, delays.lacking_partitions),
         ]
 
     def _lacking_redundancy(self) -> list[HealthWarning]:
@@ -621,9 +619,9 @@ class Broker:
         if self.live.touched(delta):
             self._reconfigure(image)
         self._assigned.image_changed(image, delta)
-        if any(resource.type is ConfigResourceType.TOPIC for resource in delta.configs_changed):
+        if topics := [x.name for x in delta.configs_changed if x.type is ConfigResourceType.TOPIC]:
             self.upkeep.compact()  # somebody may want that now
-            self.upkeep.tier()
+            self.upkeep.tier(topics)
         self.leader_notices.image_changed(delta)
         self.sessions.authentications.image_changed(image)
         self.services.coordinators.groups.image_changed(delta)

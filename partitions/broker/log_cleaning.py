@@ -8,7 +8,7 @@ the controller. Without a controller nothing is deleted, unless the disk is near
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import astuple
 from functools import partial
 
@@ -133,7 +133,8 @@ class LogUpkeep:
         self._times = TimeKeeper(reactor, manager)
         self._retain = _AfterCatchUp(control.catch_up, self._enforce_retention)
         self._compact = _AfterCatchUp(control.catch_up, self._check_compactions)
-        queues = Queues(reactor, partial(_tiering_limits, live), objects.requests)
+        self._live, self._tiering_limits = live, _tiering_limits(live)
+        queues = Queues(reactor, lambda: self._tiering_limits, objects.requests)
         cluster = ClusterAccess(
             cluster_id=control.cluster_id,
             recovery=control.recovery,
@@ -179,6 +180,7 @@ class LogUpkeep:
         """Apply the broker's changed dynamic settings to compaction, retention and the other
         background tasks on partitions, including their intervals."""
         self.compactions.settings = self._compaction_settings()
+        self._tiering_limits = _tiering_limits(self._live)
         for job in self._jobs:
             job.interval_changed()
         self.scrub.settings_changed()
@@ -192,10 +194,11 @@ class LogUpkeep:
         if self._has_started():
             self._compact()
 
-    def tier(self) -> None:
-        """Start the uploads to and removals from tiered storage that are due."""
+    def tier(self, topics: Iterable[str] | None = None) -> None:
+        """Start the uploads to and removals from tiered storage that are due, for these topics or
+        for all."""
         if self._has_started():
-            self._uploads.step(self.tiering.look)
+            self._uploads.step(self.tiering.look, topics)
 
     def tier_soon(self) -> None:
         """Start the due uploads to and removals from tiered storage after a short delay. Further

@@ -13,6 +13,7 @@ Only the leader delivers:
 
 - `state` is the leader's view of the partition, which it changes by writing `control_entries`.
 - `delivery` sends the due records to the `targets`, in batches that `packing` builds.
+- `starts` lets only a few of a broker's deliveries begin at a time.
 - `kept` tracks the records that the target has refused.
 - `moving` copies those records to the end of the log, so that they do not block retention.
 """

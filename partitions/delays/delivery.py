@@ -32,6 +32,7 @@ from partitions.delays.control_entries import DeliveryPlan, DeliveryRefusal, Del
 from partitions.delays.index import Due, DueIndex, WaitingRecord
 from partitions.delays.moving import READ_RECORDS_MAX, read_kept
 from partitions.delays.packing import PackedBatch, fitting, pack, pack_apart, whole_batches
+from partitions.delays.starts import DeliveryStarts
 from partitions.delays.state import LeaderState
 from partitions.delays.targets import DeliveryTarget, NotAppended, Targets
 from partitions.errors import KafkaError
@@ -93,6 +94,7 @@ class PartitionDelivery:
         index: DueIndex,
         targets: Targets,
         totals: Totals,
+        starts: DeliveryStarts,
     ) -> None:
         self.state = state
         self._reactor = reactor
@@ -100,6 +102,7 @@ class PartitionDelivery:
         self._index = index
         self._targets = targets
         self._totals = totals
+        self._starts = starts
         self._unsent = state.step.plan
         """The plan in flight, until the target has committed its batches."""
         self._batches: dict[int, PackedBatch] | None = None
@@ -131,6 +134,11 @@ class PartitionDelivery:
             self._targets.find(self._replica)
         except KafkaError as error:
             return error.message
+        return self.own_problem
+
+    @property
+    def own_problem(self) -> str:
+        """Return the part of `problem` that may differ between the partitions of a delay topic."""
         return self._failure or self._index.problem
 
     def wake(self) -> None:
@@ -250,6 +258,7 @@ class PartitionDelivery:
         which records are delivered next. Retries of refused records alternate with the records that
         are due."""
         is_due = await self._until_work()
+        await self._starts.wait()
         target = self._targets.find(self._replica)
         await self._learn_last_sequence(target.group)
         self._was_retry = bool(self._retries) and not (is_due and self._was_retry)

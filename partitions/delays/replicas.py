@@ -6,9 +6,10 @@ The leader also delivers.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
+from typing import NamedTuple
 
 from metadata.cluster.feature_levels import DELAY_TOPIC_STATE
 from metadata.settings import TopicConfig
@@ -18,6 +19,7 @@ from partitions.delays.delivery import PartitionDelivery, Totals
 from partitions.delays.index import Indexes
 from partitions.delays.kept import KEPT_MAX, FirstKept
 from partitions.delays.moving import move_kept
+from partitions.delays.starts import DeliveryStarts
 from partitions.delays.state import LeaderState
 from partitions.delays.targets import Targets
 from partitions.delays.waiting import DelayBacklog, WaitingRecords
@@ -30,6 +32,17 @@ from raftlog.tasks import Task
 
 _TASK_NAME = "waiting rooms"
 """The value of a metric's label, so it keeps the old word for delay topics."""
+
+
+class DelayHealth(NamedTuple):
+    """What is wrong with the delay topics on one broker."""
+
+    problems: set[tuple[str, str, str]]
+    """(delay topic, target topic, reason) for deliveries that are stuck."""
+    keeping: set[str]
+    """The delay topics that hold records which their targets have refused."""
+    lacking_partitions: set[str]
+    """The delay topics that have fewer partitions than their targets."""
 
 
 class DelayPartition:
@@ -46,12 +59,14 @@ class DelayPartition:
         indexes: Indexes,
         targets: Targets,
         totals: Totals,
+        starts: DeliveryStarts,
         on_close: Callable[[], object],
     ) -> None:
         self.replica = replica
         self._reactor = reactor
         self._targets = targets
         self._totals = totals
+        self._starts = starts
         self._on_close = on_close
         self._delivery: PartitionDelivery | None = None
         self._is_moving = False
@@ -95,6 +110,7 @@ class DelayPartition:
                 index=self.index,
                 targets=self._targets,
                 totals=self._totals,
+                starts=self._starts,
             )
 
     def wake_delivery(self) -> None:
@@ -144,6 +160,12 @@ class DelayPartition:
             if delivery is None or self.replica.state is FILLING
             else len(delivery.state.kept.rows)
         )
+
+    @property
+    def may_warn(self) -> bool:
+        """Whether health may have to name this partition for a reason of its own. This is cheap."""
+        delivery = self._delivery
+        return delivery is not None and bool(delivery.own_problem or delivery.state.may_keep)
 
     def lacks_partitions(self) -> bool:
         """Return whether this delay topic has fewer partitions than the topic into which it
@@ -238,6 +260,7 @@ class DelayPartitions:
 
     def __init__(self, *, reactor: Reactor, indexes: Indexes, targets: Targets) -> None:
         self.totals = Totals()
+        self._starts = DeliveryStarts(reactor)
         self._reactor = reactor
         self._indexes = indexes
         self._targets = targets
@@ -253,6 +276,7 @@ class DelayPartitions:
                 indexes=self._indexes,
                 targets=self._targets,
                 totals=self.totals,
+                starts=self._starts,
                 on_close=partial(self._delay_partitions.pop, replica, None),
             )
         self._delay_partitions[replica].wake_delivery()
@@ -265,34 +289,20 @@ class DelayPartitions:
             if delay_partition.delivery is not None
         ]
 
-    def problems(self) -> Iterator[tuple[str, str, str]]:
-        """Yield (delay topic, target topic, reason) for each partition whose delivery is stuck."""
-        for delay_partition in self.led():
-            if problem := delay_partition.leading().problem:
-                yield (
-                    delay_partition.replica.topic,
-                    delay_partition.replica.config.delay_target_topic,
-                    problem,
-                )
+    def health(self) -> DelayHealth:
+        """Return what is wrong with the partitions that this broker leads.
 
-    def keeping(self) -> set[str]:
-        """Return the names of the delay topics that hold records which their targets have
-        refused."""
-        return {
-            delay_partition.replica.topic
-            for delay_partition in self.led()
-            if delay_partition.kept_count()
-        }
-
-    def lacking_partitions(self) -> set[str]:
-        """Return the names of the delay topics that have fewer partitions than their targets."""
-        first = [
-            delay_partition
-            for delay_partition in self.led()
-            if delay_partition.replica.partition == 0
-        ]
-        return {
-            delay_partition.replica.topic
-            for delay_partition in first
-            if delay_partition.lacks_partitions()
-        }
+        There may be tens of thousands, so the target is looked up for only one of each topic.
+        """
+        found, seen = DelayHealth(set(), set(), set()), set[str]()
+        for replica, each in self._delay_partitions.items():
+            is_wanted = replica.topic not in seen or not replica.partition or each.may_warn
+            if is_wanted and (delivery := each.delivery) is not None:
+                seen.add(replica.topic)
+                if problem := delivery.problem:
+                    found.problems.add((replica.topic, replica.config.delay_target_topic, problem))
+                if delivery.state.may_keep and each.kept_count():
+                    found.keeping.add(replica.topic)
+                if not replica.partition and each.lacks_partitions():
+                    found.lacking_partitions.add(replica.topic)
+        return found

@@ -68,6 +68,11 @@ class LeaderState:
         self._kept.follow(self.step.done, self.replica.log_start_offset)
         return self._kept
 
+    @property
+    def may_keep(self) -> bool:
+        """Return False if `kept` is certainly empty, without bringing it up to date."""
+        return bool(self._kept.rows or self._kept.undecided)
+
     def check_current(self) -> None:
         """Raise NOT_LEADER_OR_FOLLOWER if the leadership has ended."""
         if not self.is_current:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial
 from itertools import islice
 from typing import Final
@@ -53,33 +53,61 @@ class Tiering:
         self._context = context
         self._manager = manager
         self._cluster = cluster
-        self._looks = 0
-        """0 while no `look` is running; otherwise 1 plus the number of those requested
-        meanwhile."""
+        self._is_looking = False
+        self._wanted: set[str] | None = set()
+        """The topics that the next check covers; None for all."""
 
-    def look(self) -> None:
-        """Check all tiered replicas, and schedule the jobs that are due. Any number of calls during
-        a running check cause one more check."""
-        self._looks += 1
-        if self._looks == 1:
-            self._go_on(self._look_at_all())
+    def look(self, topics: Iterable[str] | None = None) -> None:
+        """Check the tiered replicas of these topics, or all, and schedule the jobs that are due.
+        Any number of calls during a running check cause one more check."""
+        if topics is None:
+            self._wanted = None
+        elif self._wanted is not None:
+            self._wanted.update(topics)
+        if not self._is_looking:
+            self._begin()
+
+    def _begin(self) -> None:
+        wanted, self._wanted = self._wanted, set()
+        self._is_looking = wanted != set()
+        if self._is_looking:
+            self._go_on(self._look_at_all() if wanted is None else self._look_at_some(wanted))
 
     def _go_on(self, steps: Iterator[None]) -> None:
         reactor = self._context.reactor
         try:
             count = len([*islice(steps, REPLICAS_PER_PASS)])
         except Exception as error:
-            self._looks = 0
+            self._is_looking = False
             boundary_of(reactor).contain(_PLACE, error)
             return
         if count == REPLICAS_PER_PASS:
             reactor.call_at(reactor.now_us(), partial(self._go_on, steps))
-            return
-        is_wanted_again, self._looks = self._looks > 1, 0
-        if is_wanted_again:
-            self.look()
+        else:
+            self._begin()
 
     def _look_at_all(self) -> Iterator[None]:
+        yield from self._end_former_jobs()
+        image = self._context.image()
+        self._look_at_deleted(image)
+        for topic_id in sorted(image.remote_topics.keys() & image.topics.keys()):
+            yield from self._look_at_topic(image, image.topics[topic_id])
+        self._with_damage()
+        if not self._failing():
+            self.queues.all_is_well()
+
+    def _look_at_some(self, names: set[str]) -> Iterator[None]:
+        image = self._context.image()
+        topics = [image.topic(name) for name in sorted(names)]
+        if None in topics:
+            self._look_at_deleted(image)
+            yield from self._end_former_jobs()
+        for topic in topics:
+            if topic is not None and topic.topic_id in image.remote_topics:
+                yield from self._look_at_topic(image, topic)
+
+    def _end_former_jobs(self) -> Iterator[None]:
+        """Cancel the jobs of leaderships that have ended, and of replicas that do not run."""
         for group, leader in list(self.leaders.items()):
             if not leader.leads:
                 leader.look()
@@ -89,16 +117,11 @@ class Tiering:
                     or replica.group_handle.node.term > leader.term
                 ):
                     del self.leaders[group]
+            yield
         for group, local in list(self._local.items()):
             if not self._manager.is_steady(local.replica):
                 self._local.pop(group).job.cancel()
-        image = self._context.image()
-        self._look_at_deleted(image)
-        for topic_id in sorted(image.remote_topics.keys() & image.topics.keys()):
-            yield from self._look_at_topic(image, image.topics[topic_id])
-        self._with_damage()
-        if not self._failing():
-            self.queues.all_is_well()
+            yield
 
     def _look_at_topic(self, image: MetadataImage, topic: Topic) -> Iterator[None]:
         count = len(topic.partitions)
@@ -194,20 +217,20 @@ class Tiering:
 
     def _failing(self) -> list[Job]:
         """Return one failing job for each partition or deleted topic that has any."""
-        jobs = [job for each in self.leaders.values() if each.leads for job in each.jobs]
-        jobs += [each.job for each in self._local.values()]
-        jobs += [each.job for each in self.deleted.values()]
+        leaders = self.leaders.values()
+        jobs = [job for each in leaders for job in each.jobs if job.problem and each.leads]
+        jobs += [each.job for each in self._local.values() if each.job.problem]
+        jobs += [each.job for each in self.deleted.values() if each.job.problem]
         found: dict[str, Job] = {}
         for job in jobs:
-            if job.problem:
-                found.setdefault(job.name, job)
+            found.setdefault(job.name, job)
         return [*found.values()]
 
     def _with_damage(self) -> list[PartitionReplica]:
         """Return the replicas that have a missing or damaged object in tiered storage. Also forget
         the damage that reads have found in segments which have left their log since."""
         damage = self._manager.remote.damage
-        found = {each.replica: None for each in self.leaders.values() if each.leads and each.bad}
+        found = {each.replica: None for each in self.leaders.values() if each.bad and each.leads}
         for folder in sorted(damage):
             replica = self._manager.replica(*partition_of(folder))
             if replica is not None and replica.log.tier.segments.names(
@@ -265,7 +288,7 @@ class Tiering:
     def _failure(self) -> str:
         if refusal := self.ownership.problem():
             return refusal
-        stopped = [each for each in self.leaders.values() if each.leads and each.claim.stop]
+        stopped = [each for each in self.leaders.values() if each.claim.stop and each.leads]
         if stopped:
             more = f" and {len(stopped) - 1} more" if len(stopped) > 1 else ""
             return f"tiered storage of {stopped[0].name}{more} {_stop_of(stopped[0])}"

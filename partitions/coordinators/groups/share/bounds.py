@@ -4,6 +4,7 @@ and `quorate queue list`."""
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import cache
 from typing import Final
 
 from partitions.coordinators.groups.share.leader import RANGES_MAX, ShareLeader
@@ -24,7 +25,11 @@ def reached(leader: ShareLeader) -> Iterator[tuple[ShareKey, str]]:
     """Yield each share partition on this broker whose members can acquire no new records, because
     share.partition.max.record.locks or the broker's memory limit is reached. Each comes with a
     message for the operator."""
-    for key in [*[led.key for led in leader], *[key for key, _ in leader.resting]]:
+    limit_of = cache(lambda group_id: leader.rules(group_id).limits.record_locks)
+    size_min = (lambda group_id: 0) if leader.is_full else limit_of
+    windows = [*[(led.key, led.partition) for led in leader], *leader.resting]
+    # There may be tens of thousands, and nearly all are far from full.
+    for key in [key for key, x in windows if x is not None and x.size >= size_min(key.group_id)]:
         if reason := reached_by(leader, key):
             yield key, reason
 

@@ -26,7 +26,8 @@ PREFIX: Final = "dlq."
 """When a queue (a topic that a share group reads) is created, its dead-letter topic is named with
 this prefix and the name of the queue's topic."""
 DEAD_LETTER_SETTING: Final = "errors.deadletterqueue.topic.name"
-_SETTINGS_AT_ONCE: Final = 500
+_SETTINGS_AT_ONCE: Final = 100
+"""A broker describes the settings of all groups of a request in one step of its event loop."""
 _GROUPS_AT_ONCE: Final = 20
 
 

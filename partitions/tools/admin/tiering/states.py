@@ -2,22 +2,37 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
-from typing import cast
+from typing import Any, Final, cast
 
 from metadata.settings.tiering import ENABLE
-from partitions.client import ALL_ERRORS, Client, ClientError, TopicPartition, configs, tiering
+from partitions.client import (
+    ALL_ERRORS,
+    Address,
+    Client,
+    ClientError,
+    TopicPartition,
+    configs,
+    tiering,
+)
 from partitions.client.configs import ConfigOwnerType
 from partitions.errors import ErrorCode
 from partitions.tools.admin.topics import PartitionRow, TierState, partition_rows
+from raftlog.time_slices import slices
+
+AT_ONCE: Final = 250
+"""A request is about this many topics or partitions, since a broker answers it in one step of its
+event loop."""
 
 
 async def tiered(client: Client, names: Sequence[str]) -> set[str]:
     """Return the tiered topics among `names`, leaving out those whose settings the user may not
     read."""
-    kind = ConfigOwnerType.TOPIC
+    kind, found = ConfigOwnerType.TOPIC, {}
     try:
-        found = await configs.describe(client, kind, names, [ENABLE], accept=ALL_ERRORS)
+        for some in slices(names, AT_ONCE):
+            found |= await configs.describe(client, kind, some, [ENABLE], accept=ALL_ERRORS)
     except ClientError as error:
         if error.code is not ErrorCode.UNSUPPORTED_VERSION:
             raise
@@ -25,18 +40,33 @@ async def tiered(client: Client, names: Sequence[str]) -> set[str]:
     return {name for name, own in found.items() if ENABLE in own and own[ENABLE].value == "true"}
 
 
+async def _states_at(
+    client: Client, broker: Address, led: Mapping[str, int]
+) -> dict[TopicPartition, dict[str, Any]]:
+    """Ask one broker about the topics in `led`, which counts the partitions that it leads."""
+    found: dict[TopicPartition, dict[str, Any]] = {}
+    some, partitions = list[str](), 0
+    for number, name in enumerate(sorted(led), 1):
+        some.append(name)
+        partitions += led[name]
+        if partitions >= AT_ONCE or number == len(led):
+            found |= await tiering.states(client, broker, some)
+            some, partitions = [], 0
+    return found
+
+
 async def states(
     client: Client, leaders: Mapping[TopicPartition, int | None]
 ) -> dict[TopicPartition, TierState]:
     """Request each partition's tiering state from its leader. Partitions whose leader does not
     report one, as in Apache Kafka, are left out."""
-    led: dict[int, set[str]] = {}
+    led: dict[int, Counter[str]] = {}
     for partition, node in leaders.items():
         if node is not None and node in client.routes.brokers:
-            led.setdefault(node, set()).add(partition.topic)
+            led.setdefault(node, Counter())[partition.topic] += 1
     brokers = client.routes.brokers
     answers = await client.gather(
-        {node: tiering.states(client, brokers[node], sorted(names)) for node, names in led.items()}
+        {node: _states_at(client, brokers[node], own) for node, own in led.items()}
     )
     found = {}
     for partition, node in leaders.items():

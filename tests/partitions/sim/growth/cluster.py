@@ -75,29 +75,16 @@ class MeteredProcess(VirtualProcess):
             super()._run_job(job)
 
 
-class SizedCluster(SimCluster):
-    """Three brokers. The controller gets all measured requests, and only its steps are counted."""
+class MeteredCluster(SimCluster):
+    """A running cluster in which the controller's steps can be counted."""
 
-    def __init__(self, size: int, coordinators: int) -> None:
-        settings = SETTINGS | {"offsets.topic.num.partitions": str(coordinators)}
-        super().__init__(1, 3, settings=settings, whole_trace=False)
-        self.topics = [f"topic-{n}" for n in range(size)]
-        self.groups = {kind: [f"{kind}-{n}" for n in range(3 * size)] for kind in KINDS}
-        self.transactional_ids = [f"producer-{n}" for n in range(15 * size)]
-        self.users = [f"user-{n}" for n in range(5 * size)]
-        self.members = [f"member-{n}" for n in range(5 * size // 2)]
-        self.responses = {}
-        """The responses to the measured requests so far, by API."""
+    def __init__(self, nodes: int, settings: dict[str, str]) -> None:
+        super().__init__(1, nodes, settings=settings, whole_trace=False)
         for broker in self.brokers.values():
             broker.process_kind = MeteredProcess
         self.start()
         self.run(self.all_alive())
         self.measured = self.controller()
-        self.clients = [self.client() for _ in self.members]
-        for client in self.clients:
-            client.timeout_s = 30
-            client.versions = {**client.versions, wire.ApiKey.OFFSET_FETCH: 9}
-        self.admin = self.clients[0]
 
     def measure(self, work) -> StepMeter:
         """Run a coroutine, and count the measured broker's steps meanwhile."""
@@ -122,6 +109,29 @@ class SizedCluster(SimCluster):
         process.meter = None
         return meter
 
+    def topic_id(self, name: str) -> bytes:
+        topic = self.measured.broker.metadata.image.topic(name)
+        return bytes(16) if topic is None else topic.topic_id
+
+
+class SizedCluster(MeteredCluster):
+    """Three brokers. The controller gets all measured requests, and only its steps are counted."""
+
+    def __init__(self, size: int, coordinators: int) -> None:
+        super().__init__(3, SETTINGS | {"offsets.topic.num.partitions": str(coordinators)})
+        self.topics = [f"topic-{n}" for n in range(size)]
+        self.groups = {kind: [f"{kind}-{n}" for n in range(3 * size)] for kind in KINDS}
+        self.transactional_ids = [f"producer-{n}" for n in range(15 * size)]
+        self.users = [f"user-{n}" for n in range(5 * size)]
+        self.members = [f"member-{n}" for n in range(5 * size // 2)]
+        self.responses = {}
+        """The responses to the measured requests so far, by API."""
+        self.clients = [self.client() for _ in self.members]
+        for client in self.clients:
+            client.timeout_s = 30
+            client.versions = {**client.versions, wire.ApiKey.OFFSET_FETCH: 9}
+        self.admin = self.clients[0]
+
     async def send(self, requests):
         """Send requests at once, each on a connection of its own, and return their responses."""
         address = self.bootstrap[self.measured.node - 1]
@@ -129,10 +139,6 @@ class SizedCluster(SimCluster):
             client.send(address, each) for client, each in zip(self.clients, requests, strict=False)
         ]
         return await self.admin.network.gather(sent)
-
-    def topic_id(self, name: str) -> bytes:
-        topic = self.measured.broker.metadata.image.topic(name)
-        return bytes(16) if topic is None else topic.topic_id
 
     def partitions(self, topics=None) -> dict[str, range]:
         return dict.fromkeys(topics or self.topics, range(PARTITIONS))
