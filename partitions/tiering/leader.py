@@ -539,8 +539,7 @@ class TierLeader:
         last, more = await self._sweep_page(garbage, after)
         if turns.position is None:
             return True  # Tiering was turned off meanwhile, so the sweep begins again.
-        turns.listed(last if more else None)
-        if turns.position is not None:
+        if turns.listed(last if more else None):
             return True
         is_current = (self._garbage or garbage).serial == garbage.serial
         if is_current and self._swept() == SWEEP_INTERVALS_MAX:

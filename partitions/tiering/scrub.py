@@ -147,10 +147,10 @@ class RemoteScrub:
                     self._found_bad(segment, fault)
         if self._bad and not turns.is_whole:
             return True
-        turns.listed(None if end == named.end else end)
-        if turns.position is None:
-            self._is_first_after_restore, self._audit_us = False, self._after(AUDIT_INTERVALS)
-        return turns.position is not None
+        if turns.listed(None if end == named.end else end):
+            return True
+        self._is_first_after_restore, self._audit_us = False, self._after(AUDIT_INTERVALS)
+        return False
 
     async def _recheck(self) -> None:
         for segment in sorted(self._bad):

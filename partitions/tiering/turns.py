@@ -50,8 +50,9 @@ class Turns(Generic[P]):
                 self.position = self._turn
         return self.position
 
-    def listed(self, end: P | None) -> None:
-        """Move on after a page that has ended at `end`, or at the folder's end for None."""
+    def listed(self, end: P | None) -> bool:
+        """Move on after a page that has ended at `end`, or at the folder's end for None. Return
+        whether the listing has another page."""
         if not self._is_turn:
             self.position = end
         elif (end is None or end >= self._recent) and self.position != self._first:
@@ -60,3 +61,4 @@ class Turns(Generic[P]):
         else:
             self._is_turn, self._turn = False, self._first if end is None else end
             self.position = None if end is None else max(end, self._recent)
+        return self.position is not None

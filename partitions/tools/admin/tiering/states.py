@@ -29,15 +29,16 @@ event loop."""
 async def tiered(client: Client, names: Sequence[str]) -> set[str]:
     """Return the tiered topics among `names`, leaving out those whose settings the user may not
     read."""
-    kind, found = ConfigOwnerType.TOPIC, {}
+    kind, found = ConfigOwnerType.TOPIC, set[str]()
     try:
         for some in slices(names, AT_ONCE):
-            found |= await configs.describe(client, kind, some, [ENABLE], accept=ALL_ERRORS)
+            said = await configs.describe(client, kind, some, [ENABLE], accept=ALL_ERRORS)
+            found |= {x for x, own in said.items() if ENABLE in own and own[ENABLE].value == "true"}
     except ClientError as error:
         if error.code is not ErrorCode.UNSUPPORTED_VERSION:
             raise
         return set()
-    return {name for name, own in found.items() if ENABLE in own and own[ENABLE].value == "true"}
+    return found
 
 
 async def _states_at(

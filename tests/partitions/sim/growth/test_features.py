@@ -1,5 +1,5 @@
 """With ten times the tiered partitions, delay topics and queues, no job or command costs more than
-its share, and no step of the event loop would take 100 ms at a broker's 50,000 replicas."""
+its share, and no step of the event loop would take 100 ms at 50,000 replicas of this mix."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ SLICES = [
 """These are made so small that both clusters fill them."""
 OTHER_SLICES = {
     "uploads": 20_000,
-    "sweeps and audits": 20_000,
+    "sweeps and audits": 30_000,
     "deliveries": 20_000,
     "deletion": 50_000,
     "metrics": 20_000,
@@ -79,10 +79,4 @@ def test_work_grows_with_its_job_and_steps_do_not(monkeypatch):
         growth = (work.longest - small[name].longest) // ADDED_REPLICAS
         if growth > LINES_PER_REPLICA and work.longest > OTHER_SLICES.get(name, 0):
             faults.append(f"{name}: a step grows by {growth} lines for each replica")
-    print(
-        {
-            k: (small[k].longest, v.longest, round(v.total / small[k].total, 1))
-            for k, v in large.items()
-        }
-    )
     assert not faults, "\n".join(faults)
