@@ -104,7 +104,8 @@ def _listen(listener: WebListener) -> socket.socket:
         if listener.descriptor is not None:
             return socket.socket(fileno=listener.descriptor)
         family = socket.AF_INET6 if ":" in address.host else socket.AF_INET
-        return socket.create_server(address, family=family, backlog=BACKLOG)
+        both = family == socket.AF_INET6 and socket.has_dualstack_ipv6()  # `::` accepts IPv4 too
+        return socket.create_server(address, family=family, backlog=BACKLOG, dualstack_ipv6=both)
     except OSError as error:
         reason = (error.strerror or str(error)).partition(" (while")[0].lower()
         text = f"cannot listen on {address}: {reason}; give another --listen"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import socket
 import ssl
 from contextlib import asynccontextmanager
 from functools import partial
@@ -166,6 +167,13 @@ def test_other_machines_need_protection(options, has_authentication: bool, said:
         listening(listener, has_authentication=has_authentication),
     ):
         pass
+
+
+@pytest.mark.skipif(not socket.has_dualstack_ipv6(), reason="this machine has no IPv6")
+def test_all_addresses_of_ipv6_include_those_of_ipv4() -> None:
+    listener = WebListener(Address("::", 0), unsafe_no_tls=True)
+    with listening(listener, has_authentication=True) as port:
+        socket.create_connection(("127.0.0.1", port.address.port), 20).close()
 
 
 def test_missing_packages_are_named() -> None:
