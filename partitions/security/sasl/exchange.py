@@ -20,6 +20,15 @@ class SaslFailed(Exception):
         self.user = user
 
 
+class KeyAwaited(SaslFailed):
+    """A token's key is unknown, but the issuer's keys are being fetched. `wait` blocks briefly
+    until they have arrived."""
+
+    def __init__(self, reason: str, wait: Callable[[], object]) -> None:
+        super().__init__(reason)
+        self.wait = wait
+
+
 def always() -> bool:
     """Return True. This is the validity check for credentials that cannot be revoked while the
     broker runs."""

@@ -16,7 +16,7 @@ from joserfc.errors import JoseError
 from joserfc.jwk import ECKey, OKPKey, RSAKey
 from joserfc.jws import JWSRegistry
 
-from partitions.security.sasl.exchange import Authenticated, NotReady, SaslFailed
+from partitions.security.sasl.exchange import Authenticated, KeyAwaited, NotReady, SaslFailed
 
 _SIGNS_WITH: Final = {
     "RSA": ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512"),
@@ -72,8 +72,10 @@ class IssuerKeys:
         self.refresh_ms = refresh_ms
         self.retry_ms = retry_ms
         self.retry_ms_max = retry_ms_max
-        self.on_unknown: Callable[[], None] = lambda: None
-        """Runs when a token matches no known key, because the issuer may have rotated its keys."""
+        self.on_unknown: Callable[[], Callable[[], object] | None] = lambda: None
+        """Runs when a token matches no known key, because the issuer may have rotated its keys. If
+        they are fetched at once, it returns a function that waits for that. Any thread may call
+        it."""
         self._known: list[_Key] = []
 
     def replace(self, text: bytes) -> int:
@@ -107,8 +109,9 @@ class IssuerKeys:
         for name in header.keys() & _THUMBPRINTS:
             found = [key for key in found if key.names.get(name) == header[name]] or found
         if not found:
-            self.on_unknown()
-            raise SaslFailed("the token's key is not in the key set, or is for another algorithm")
+            reason = "the token's key is not in the key set, or is for another algorithm"
+            wait = self.on_unknown()
+            raise SaslFailed(reason) if wait is None else KeyAwaited(reason, wait)
         return [key.public for key in found[:CANDIDATES_MAX]]
 
 

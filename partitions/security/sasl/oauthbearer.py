@@ -9,9 +9,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
-from partitions.security.sasl.exchange import ACTS_AS, Authenticated, SaslFailed
+from partitions.security.sasl.exchange import (
+    ACTS_AS,
+    Authenticated,
+    BlockingCheck,
+    KeyAwaited,
+    SaslFailed,
+)
 
 _MESSAGE: Final = re.compile(
     rb"n,(?:a=(?P<acts_as>[^,\x00\x01]+))?,\x01(?P<pairs>(?:[A-Za-z]+=[^\x00\x01]*\x01)+)\x01"
@@ -26,8 +33,22 @@ class OauthBearerExchange:
         """`check` validates a token and returns its user, or raises SaslFailed."""
         self._check = check
 
-    def respond(self, message: bytes) -> Authenticated:
-        """Check the token in the message."""
+    def respond(self, message: bytes) -> Authenticated | BlockingCheck:
+        """Check the token in the message.
+
+        The first token with an issuer's new key waits for that key. A refusal would close the
+        client's connection, and some clients never try again.
+        """
+        try:
+            return self._user_of(message)
+        except KeyAwaited as awaited:
+            return BlockingCheck(partial(self._user_after, awaited.wait, bytes(message)))
+
+    def _user_after(self, wait: Callable[[], object], message: bytes) -> Authenticated:
+        wait()
+        return self._user_of(message)
+
+    def _user_of(self, message: bytes) -> Authenticated:
         found = _MESSAGE.fullmatch(message)
         token = None if found is None else _TOKEN.search(found["pairs"])
         if found is None or token is None:

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import math
+import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from http.client import HTTPException
 from typing import IO, TYPE_CHECKING, Any, Final, NoReturn
@@ -28,6 +31,8 @@ STEP_S: Final = 10.0
 """The timeout for connecting to an identity provider, and for each read."""
 FETCH_S: Final = 30.0
 """The timeout for the whole response, once it has begun."""
+AWAITED_S: Final = 2.0
+"""Logins with an unknown key wait at most this long for a fetch, counted from the first of them."""
 HEADERS: Final = {"User-Agent": "quorate", "Accept": "application/json, application/jwk-set+json"}
 """The User-Agent is set because firewalls in front of some issuers refuse Python's default one."""
 
@@ -70,8 +75,32 @@ async def fetch_keys(key_sets: Sequence[IssuerKeys]) -> None:
             nursery.start_soon(_refresh, keys)
 
 
+class _NextFetch:
+    """The next fetch of an issuer's keys, which a token with an unknown key brings forward."""
+
+    def __init__(self) -> None:
+        self.wanted = trio.Event()
+        self.ended = threading.Event()
+        self.is_allowed = False
+        self._trio = trio.lowlevel.current_trio_token()
+        self._awaited_until_s = math.inf
+
+    def want(self) -> Callable[[], object] | None:
+        """Ask for the fetch, from any thread. If it begins at once, return a function that waits
+        for it."""
+        with suppress(trio.RunFinishedError):
+            self._trio.run_sync_soon(self.wanted.set, idempotent=True)
+        if not self.is_allowed or self.ended.is_set():
+            return None
+        until_s = self._awaited_until_s = min(self._awaited_until_s, time.monotonic() + AWAITED_S)
+        if time.monotonic() >= until_s:
+            return None
+        return lambda: self.ended.wait(max(0.0, until_s - time.monotonic()))
+
+
 async def _refresh(keys: IssuerKeys) -> NoReturn:
     backoff = Backoff(keys.retry_ms, keys.retry_ms_max)
+    upcoming = _NextFetch()
     while True:
         try:
             text = await in_thread(partial(fetch, keys.url))
@@ -79,14 +108,17 @@ async def _refresh(keys: IssuerKeys) -> NoReturn:
         except (OSError, HTTPException, ValueError) as error:
             reason = f"HTTP status {error.code}" if isinstance(error, HTTPError) else str(error)
             log.warning("cannot fetch the keys of OAUTHBEARER", url=keys.url, reason=reason)
+            upcoming.ended.set()
             await trio.sleep(backoff.next() / 1000)
             continue
         log.info("keys of OAUTHBEARER fetched", url=keys.url, keys=count)
         backoff.reset()
-        wanted = trio.Event()
-        keys.on_unknown = wanted.set
+        upcoming.ended.set()
+        upcoming = _NextFetch()
+        keys.on_unknown = upcoming.want
         # A token with an unknown key triggers an early refresh, but only after this pause, so that
         # clients cannot make the broker flood the issuer.
         await trio.sleep(min(keys.retry_ms_max, keys.refresh_ms) / 1000)
+        upcoming.is_allowed = True
         with trio.move_on_after(max(0, keys.refresh_ms - keys.retry_ms_max) / 1000):
-            await wanted.wait()
+            await upcoming.wanted.wait()

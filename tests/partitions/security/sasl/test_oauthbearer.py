@@ -117,6 +117,16 @@ def test_before_the_keys_are_known() -> None:
         authenticate(IssuerKeys("https://issuer/keys", 1, 1, 1), signed())
 
 
+def test_a_token_waits_for_its_key_if_that_is_being_fetched(keys: IssuerKeys) -> None:
+    new, forged = (RSAKey.generate_key(2048, {"kid": name}) for name in ("new", "forged"))
+    fetched = json.dumps({"keys": [new.as_dict(private=False)]}).encode()
+    keys.on_unknown = lambda: lambda: keys.replace(fetched)
+    assert authenticate(keys, signed(new)).run().user == "alice"
+    check = authenticate(keys, signed(forged))
+    with pytest.raises(SaslFailed, match="not in the key set"):
+        check.run()
+
+
 def test_an_unknown_key_asks_for_the_new_ones(keys: IssuerKeys) -> None:
     asked = []
     keys.on_unknown = lambda: asked.append(True)
