@@ -84,7 +84,7 @@ def console(
     if dev_fd is None:
         running.run(lambda: _greet(logins))
     notices.send_to(note, waits=False)
-    read = metrics.reader(logins.tls.tls)
+    read = metrics.reader(lambda: logins.tls.current().tls)
     plotted = metrics.Metrics(logins.anonymous.network, read, admin_ports)
 
     async def serve() -> None:

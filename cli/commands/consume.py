@@ -6,6 +6,7 @@ import re
 import sys
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
 from itertools import chain
 from math import inf
 from typing import IO, TYPE_CHECKING, Any
@@ -61,7 +62,8 @@ from partitions.tools.admin.topic_partitions import (
     existing_in,
 )
 from partitions.tools.errors import Failed, Invalid, TimedOut
-from partitions.tools.librdkafka import clients
+from partitions.tools.librdkafka import clients, renewing
+from partitions.tools.librdkafka.logins import FailedLogins
 from partitions.tools.librdkafka.messages import arrived
 from partitions.tools.notices import SILENT_S, ProgressReporter
 from partitions.tools.words import noun_for
@@ -317,11 +319,12 @@ def consume_group(
 ) -> int:
     """Consume as a member of a group; returns how many records were printed."""
     there = ReachabilityReporter(target.bootstrap)
-    client = clients.consumer(
-        target, **FETCHING, **reader.settings(), error_cb=lambda error: on_error(error, there)
+    logins = FailedLogins(lambda: clients.tls_refusal(target.renewed()))
+    client = renewing.consumer(
+        target, **FETCHING, **reader.settings(), error_cb=partial(on_error, there, logins)
     )
     with Interrupts() as interrupts:
-        found = clients.metadata(client, target, interrupts.check)
+        found = clients.metadata(client, target, interrupts.check, logins)
         try:
             there.also(Address(str(each.host), each.port) for each in found.brokers.values())
             clients.require_topics(found, reader.topics, target)
@@ -349,21 +352,22 @@ def consume_partitions(
 ) -> int:
     """Consume without a group; returns how many records were printed."""
     there = ReachabilityReporter(target.bootstrap)
+    logins = FailedLogins(lambda: clients.tls_refusal(target.renewed()))
     settings: dict[str, Any] = {
         **FETCHING,
         "enable.partition.eof": True,
         "auto.offset.reset": "error",
-        "error_cb": lambda error: on_error(error, there),
+        "error_cb": partial(on_error, there, logins),
     }
     if wanted.last is not None:
         settings["fetch.wait.max.ms"] = 10  # a fetch that waits at the end delays the next range
-    client = clients.consumer(target, **settings)
+    client = renewing.consumer(target, **settings)
 
     def checked(source: Iterator[list[Message]]) -> Iterator[list[Message]]:
         return watched(source, interrupts, there, sys.stdout.buffer)
 
     with Interrupts() as interrupts:
-        found = clients.metadata(client, target, interrupts.check)
+        found = clients.metadata(client, target, interrupts.check, logins)
         try:
             there.also(Address(str(each.host), each.port) for each in found.brokers.values())
             partitions = partitions_in(found, wanted, target)
@@ -472,11 +476,12 @@ def until_idle(
             return
 
 
-def on_error(error: KafkaError, there: ReachabilityReporter) -> None:
-    """Handle librdkafka's error callback. If it reports that all brokers are down, notify `there`,
-    which tells the user when the cluster is unreachable."""
+def on_error(there: ReachabilityReporter, logins: FailedLogins, error: KafkaError) -> None:
+    """Handle librdkafka's error callback, so that the user is told when the cluster is unreachable
+    or refuses the login."""
     from confluent_kafka import KafkaError as Codes
 
+    logins.on_error(error)
     if error.code() == Codes._ALL_BROKERS_DOWN:
         there.suspect()
 

@@ -48,8 +48,17 @@ from metadata.input.files import RECORDS, InvalidFile
 from metadata.input.units import BYTES, MILLISECONDS
 from partitions.tools.admin.error_codes import type_of
 from partitions.tools.admin.topic_partitions import creation_advice, no_partition
-from partitions.tools.errors import Failed, Incomplete, Invalid, NotFound, Terminated, TimedOut
+from partitions.tools.errors import (
+    AuthenticationFailed,
+    Failed,
+    Incomplete,
+    Invalid,
+    NotFound,
+    Terminated,
+    TimedOut,
+)
 from partitions.tools.librdkafka import clients
+from partitions.tools.librdkafka.logins import FailedLogins
 from partitions.tools.notices import ProgressReporter, waiting
 from partitions.tools.words import noun_for
 
@@ -91,6 +100,13 @@ class Tally:
     reasons: dict[str, int] = field(default_factory=dict)
     kinds: set[type[Failed]] = field(default_factory=set)
     advice: str = ""
+    logins: FailedLogins = field(default_factory=FailedLogins)
+    """Gets the producer's errors, because records time out while its login is refused."""
+
+    @classmethod
+    def of(cls, target: Target) -> Tally:
+        """Create the tally of a producer for the cluster `target`."""
+        return cls(logins=FailedLogins(partial(clients.tls_refusal, target)))
 
     def delivered(self, error: KafkaError | None, message: Message) -> None:
         """Handle a delivery report of librdkafka, which only reports failures
@@ -342,7 +358,7 @@ def produce(
     how = TextOptions(
         key_separator or None, key_encoding, value_encoding, _encoded(null), _encoded(key)
     )
-    tally = Tally()
+    tally = Tally.of(target)
     missing_keys = MissingKeys(topic, target, tally.count_missing_key)
     lines = reader(source, form, how, _encoders(topic, chosen, target), missing_keys.admits)
     warn_of_idle_headers(topic, headers, target)
@@ -365,9 +381,10 @@ def produce(
         "message.timeout.ms": int(max(delivery_timeout_s * 1000, linger_ms + 1)),
         "delivery.report.only.error": True,
         "queue.buffering.max.kbytes": BUFFER_KIB,
+        "error_cb": tally.logins.on_error,
     }
     client = clients.producer(target, **settings)
-    partition_count = require_topic(client, topic, partition, target)
+    partition_count = require_topic(client, topic, partition, target, tally.logins)
     if partition < 0 and partition_count > 1:
         lines = warn_of_partitioner(lines, destination, target)
     common: Headers = [(name, os.fsencode(value)) for name, value in headers]
@@ -458,30 +475,35 @@ def send_all(
     """
     started = time.monotonic()
     try:
-        send(client, topic, partition, common, lines, tally)
-        left = flush(client, limit_s + 5)
+        with clients.polled(client):
+            send(client, topic, partition, common, lines, tally)
+        left = flush(client, limit_s + 5, tally.logins)
     except (KeyboardInterrupt, Terminated):
         _report(tally, client.flush(2), started, output)
         raise
     except (Failed, InvalidFile):
-        _report(tally, flush(client, limit_s + 5), started, output)
+        _report(tally, flush(client, limit_s + 5, tally.logins), started, output)
         raise
     _report(tally, left, started, output)
     if tally.failed or left:
         kinds = tally.kinds | ({TimedOut} if left else set())
         kind = kinds.pop() if len(kinds) == 1 else Failed
         advice = "see `quorate cluster status`" if left or TimedOut in tally.kinds else tally.advice
+        if kind is TimedOut and tally.logins.reason:
+            kind, advice = AuthenticationFailed, f"the login has failed: {tally.logins.reason}"
         count = f"{tally.failed + left} of {tally.sent} {noun_for(tally.sent, 'record')}"
         verb = "was" if tally.sent == 1 else "were"
         raise Incomplete([kind(f"{count} {verb} not acknowledged", advice)])
 
 
-def require_topic(client: Producer, topic: str, partition: int, target: Target) -> int:
+def require_topic(
+    client: Producer, topic: str, partition: int, target: Target, logins: FailedLogins
+) -> int:
     """Return the topic's number of partitions.
 
     Raises if the topic or the partition does not exist, because librdkafka would wait for it.
     """
-    cluster = clients.metadata(client, target)
+    cluster = clients.metadata(client, target, logins=logins)
     try:
         clients.require_topics(cluster, [topic], target)
     except NotFound as error:
@@ -493,17 +515,19 @@ def require_topic(client: Producer, topic: str, partition: int, target: Target) 
     return len(found.partitions)
 
 
-def flush(client: Producer, limit_s: float) -> int:
+def flush(client: Producer, limit_s: float, logins: FailedLogins) -> int:
     """Wait for all delivery reports; returns how many are missing after `limit_s`."""
     deadline = time.monotonic() + limit_s
     left = len(client)
     wanted = (
         "waiting for records to be acknowledged; it takes a majority of each partition's replicas"
     )
-    with Interrupts() as interrupts, waiting(wanted):
+    with Interrupts() as interrupts, waiting(wanted) as notice:
         while left and time.monotonic() < deadline:
             left = client.flush(FLUSH_S)
             interrupts.check()
+            if logins.reason:
+                notice.cancel()  # The replicas are not to blame.
     return left
 
 

@@ -44,7 +44,7 @@ from partitions.copy.model import (
     TopicSelection,
 )
 from partitions.errors import KafkaError
-from partitions.tools.admin.connecting import security
+from partitions.tools.admin.connecting import long_running, security
 from partitions.tools.target import Target
 from raftlog.system.memory import trim_heap
 
@@ -167,7 +167,7 @@ async def follow(
     A cycle begins three times per `lag_s`. So the backup stays within that lag as long as a cycle
     takes at most half of it.
     """
-    with running.client_of(backup.cluster) as client:
+    with running.client_of(long_running(backup.cluster)) as client:
         await client.brokers()  # a wrong address or password is no outage to wait for
         writer = _Writer(backup, client)
         copier = writer.copier

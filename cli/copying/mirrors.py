@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import msgspec
@@ -20,7 +20,7 @@ from partitions.copy.mirror.following import Mirror, NothingToMirror
 from partitions.copy.mirror.promotion import QUIET_S, Promotion, PromotionOutcome
 from partitions.copy.mirror.status import MirrorStatus, status
 from partitions.copy.model import CopyError, TopicSelection
-from partitions.tools.admin.connecting import failure
+from partitions.tools.admin.connecting import failure, long_running
 from partitions.tools.errors import Failed
 from partitions.tools.target import Target
 
@@ -77,6 +77,8 @@ async def follow(
     on_notice: Callable[[str], None],
 ) -> None:
     """Mirror until the process is stopped, or all topics are promoted."""
+    assert pair.source is not None
+    pair = replace(pair, source=long_running(pair.source), target=long_running(pair.target))
     with pair.clients() as (source, target):
         assert source is not None
         await source.brokers()  # a wrong address or password is no outage to wait for

@@ -67,7 +67,7 @@ class ClientError(Exception):
     causes: tuple[ClientError, ...] = ()
     """The error of each broker that was tried, if the request could go to any."""
     is_credential_rejected: bool = False
-    """If this is set, the broker has checked the password, token or ticket, and rejected it."""
+    """If this is set, the broker has checked the client's credentials, and rejected them."""
     is_closed_at_once: bool = False
     """If this is set, the broker has closed a new connection before its first response."""
 

@@ -109,7 +109,8 @@ class _Connection(SocketConnection):
     def is_closed(self) -> bool:
         if self._has_responded and not self._closed and self._turn.acquire(blocking=False):
             try:
-                self._close_if_over()
+                if self._has_input():
+                    self.close()
             finally:
                 self._turn.release()
         if self._closed:
@@ -154,18 +155,23 @@ class _Connection(SocketConnection):
 
     async def request(self, request: wire.Request[R], version: int, timeout_s: float) -> R:
         with self._taking_turn():
-            if self._closed or self._socket is None:
-                raise self._failure
-            try:
-                response = self._exchange(self._socket, request, version, timeout_s)
-            except (OSError, wire.MalformedFrame) as error:
-                self._end(self._explained(error, request.API_KEY))
-                raise self._failure from None
-            except BaseException:  # Ctrl-C: the response may still come
-                self.close()
-                raise
-            self._responded(request.API_KEY)
-            return response
+            if not self._closed:
+                await self._authenticate_if_due(timeout_s, _at_once)
+            return await self._request(request, version, timeout_s)
+
+    async def _request(self, request: wire.Request[R], version: int, timeout_s: float) -> R:
+        if self._closed or self._socket is None:
+            raise self._failure
+        try:
+            response = self._exchange(self._socket, request, version, timeout_s)
+        except (OSError, wire.MalformedFrame) as error:
+            self._end(self._explained(error, request.API_KEY))
+            raise self._failure from None
+        except BaseException:  # Ctrl-C: the response may still come
+            self.close()
+            raise
+        self._responded(request.API_KEY)
+        return response
 
     def _exchange(
         self, opened: socket.socket, request: wire.Request[R], version: int, timeout_s: float

@@ -79,8 +79,8 @@ class _Connection(SocketConnection):
     @property
     def is_closed(self) -> bool:
         is_idle = self._is_open and not self._turn.locked() and not self._unanswered
-        if self._has_responded and not self._closed and is_idle:
-            self._close_if_over()
+        if self._has_responded and not self._closed and is_idle and self._has_input():
+            self.close()
         return self._closed
 
     async def open(self, timeout_s: float) -> None:
@@ -99,21 +99,26 @@ class _Connection(SocketConnection):
 
     async def request(self, request: wire.Request[R], version: int, timeout_s: float) -> R:
         async with self._turn:
-            if self._closed or self._socket is None:
-                raise self._failure
-            try:
-                with trio.move_on_after(timeout_s):
-                    self._socket.setblocking(False)
-                    await self._send(self._socket, request, version)
-                    response = await self._receive(self._socket)
-                    assert isinstance(response, request.RESPONSE)
-                    self._responded(request.API_KEY)
-                    return response
-                raise TimeoutError
-            except (OSError, wire.MalformedFrame) as error:
-                if not self.is_closed:
-                    self._end(self._explained(error, request.API_KEY))
-                raise self._failure from None
+            if not self._closed:
+                await self._authenticate_if_due(timeout_s, _in_thread)
+            return await self._request(request, version, timeout_s)
+
+    async def _request(self, request: wire.Request[R], version: int, timeout_s: float) -> R:
+        if self._closed or self._socket is None:
+            raise self._failure
+        try:
+            with trio.move_on_after(timeout_s):
+                self._socket.setblocking(False)
+                await self._send(self._socket, request, version)
+                response = await self._receive(self._socket)
+                assert isinstance(response, request.RESPONSE)
+                self._responded(request.API_KEY)
+                return response
+            raise TimeoutError
+        except (OSError, wire.MalformedFrame) as error:
+            if not self.is_closed:
+                self._end(self._explained(error, request.API_KEY))
+            raise self._failure from None
 
     async def _send(self, opened: socket.socket, request: wire.Request[R], version: int) -> None:
         unsent = memoryview(self._frames.ask(request.API_KEY, version, request))

@@ -270,4 +270,6 @@ def explained(error: ClientError) -> str:
     """Describe a broker's error for the registry's client, as the end of a sentence."""
     if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
         return "it no longer exists."
-    return f"{error}." + (" Is a majority of the brokers running?" if error.retriable else "")
+    is_refused = any(each.is_credential_rejected for each in (error, *error.causes))
+    is_outage = error.retriable and not is_refused
+    return f"{error}." + (" Is a majority of the brokers running?" if is_outage else "")

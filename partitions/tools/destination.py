@@ -31,6 +31,7 @@ from raftlog.addresses import Address, InvalidAddress, normal_host
 
 if TYPE_CHECKING:
     from partitions.tools.client_settings.client_files import ClientSettings
+    from partitions.tools.client_settings.renewal import CredentialFiles
 
 _ADDRESSES: Final = "bootstrap.servers"
 _ALTERNATIVES: Final = (
@@ -66,10 +67,12 @@ class CommandDestination(NamedTuple):
     for a key-value store."""
     warnings: tuple[str, ...] = ()
     registry: RegistrySettings = RegistrySettings()
+    credential_files: CredentialFiles | None = None
 
     def target(self, timeout_s: float) -> Target:
         """Return the `Target` that operations need, with `timeout_s` as the request timeout."""
-        return Target(self.addresses, timeout_s, tuple(self.settings.items()), self.registry)
+        settings = tuple(self.settings.items())
+        return Target(self.addresses, timeout_s, settings, self.registry, self.credential_files)
 
     def __str__(self) -> str:
         origin = f" ({self.origin})" if self.origin else ""
@@ -178,6 +181,7 @@ def _cluster(
     named: list[_Named], layers: list[ClientSettings], profile: profiles.Profile | None, option: str
 ) -> CommandDestination:
     from partitions.tools.client_settings.key_stores import with_contents
+    from partitions.tools.client_settings.renewal import CredentialFiles
 
     settings = merged([each.settings for each in layers])
     settings.pop(_ADDRESSES, None)
@@ -186,7 +190,9 @@ def _cluster(
     _check_protocol(named, settings)
     warnings = [text for each in layers for text in each.warnings()]
     warnings += [*_unprotected(settings), *_exposed(profile)]
-    return CommandDestination(addresses, origin, with_contents(settings), tuple(warnings))
+    settings = with_contents(settings)
+    files = CredentialFiles(layers, merged, settings) if "security.protocol" in settings else None
+    return CommandDestination(addresses, origin, settings, tuple(warnings), credential_files=files)
 
 
 def store_of(addresses: Sequence[str], profile_name: str | None) -> CommandDestination:
@@ -269,7 +275,10 @@ def _of_profile(profile: profiles.Profile) -> ClientSettings:
     from partitions.tools.client_settings.client_files import translated
 
     given = [Property(name, value, 0) for name, value in profile.settings.items()]
-    return translated(given, f"profile {profile.name}")
+    return translated(given, f"profile {profile.name}")._replace(
+        files=(str(profiles.path_of(profile.name)),),
+        read_again=lambda: _of_profile(profiles.load(profile.name)),
+    )
 
 
 def _agreed(named: list[_Named], port: int, option: str) -> tuple[tuple[Address, ...], str]:

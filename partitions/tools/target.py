@@ -3,11 +3,15 @@ settings and request timeout."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
-from typing import Final
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Final
 
 from partitions.tools.client_settings.registries import RegistrySettings
 from raftlog.addresses import Address
+
+if TYPE_CHECKING:
+    from partitions.client.security import Security
+    from partitions.tools.client_settings.renewal import CredentialFiles
 
 DEFAULT_TIMEOUT_S = 10.0
 TIMEOUT_MIN_S: Final = 0.1
@@ -28,11 +32,22 @@ class Target:
     timeout_s: float
     client_settings: tuple[tuple[str, str], ...] = ()
     registry: RegistrySettings = RegistrySettings()
+    credential_files: CredentialFiles | None = field(default=None, compare=False, repr=False)
+    """The files from which the settings came, if there are any."""
+    shared_security: Security | None = field(default=None, compare=False, repr=False)
+    """What all connections of a long-running program use: see `connecting.long_running`."""
 
     @property
     def servers(self) -> str:
         """Return the addresses as a value for `bootstrap.servers`."""
         return ",".join(map(str, self.bootstrap))
+
+    def renewed(self) -> Target:
+        """Return a copy with the certificates and passwords that are on disk now."""
+        if self.credential_files is None:
+            return self
+        settings = dict(self.client_settings) | self.credential_files.current().settings
+        return replace(self, client_settings=tuple(settings.items()))
 
     def without(self, *names: str) -> Target:
         """Return a copy without the named client settings, so that the command's own values

@@ -29,7 +29,7 @@ def sent(monkeypatch):
 
     for module in ("produce", "queue.main"):
         monkeypatch.setattr(f"cli.commands.{module}.send_all", send_all)
-    monkeypatch.setattr("cli.commands.queue.main.sender", lambda name, target: None)
+    monkeypatch.setattr("cli.commands.queue.main.sender", lambda *more: None)
     monkeypatch.setattr("cli.commands.produce.clients.producer", lambda target, **more: None)
     monkeypatch.setattr("cli.commands.produce.require_topic", lambda *more: 1)
     return calls

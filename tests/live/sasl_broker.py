@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import subprocess
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -25,18 +25,19 @@ class SaslBroker:
     """Clients authenticate here."""
     open: str
     log: Path
+    restart: Callable[[], None]
 
 
 @contextmanager
 def sasl_broker(
-    root: Path, *settings: str, formatting: tuple[str, ...] = ()
+    root: Path, *settings: str, formatting: tuple[str, ...] = (), cluster_id: str = "login"
 ) -> Iterator[SaslBroker]:
     """Run the broker with `settings`; `formatting`: more arguments of `quorate storage format`."""
     closed, plain, peer = free_ports.pick(3)
     command = [sys.executable, "-m", "cli.main"]
     data = root / "data"
     voter = f"1@127.0.0.1:{peer}:{DIRECTORY_ID}"
-    made = ["--data", str(data), "--node-id", "1", "--cluster-id", "login", "--voter", voter]
+    made = ["--data", str(data), "--node-id", "1", "--cluster-id", cluster_id, "--voter", voter]
     subprocess.run([*command, "storage", "format", *made, *formatting], cwd=ROOT, check=True)
     given = [
         "node.id=1",
@@ -50,10 +51,23 @@ def sasl_broker(
     ]
     flags = [argument for setting in given for argument in ("--set", setting)]
     log = root / "broker.log"
+    with ExitStack() as running:
+
+        def restart() -> None:
+            running.close()
+            start = [*command, "broker", "start", "--stop-with-stdin", *flags]
+            running.enter_context(_running(start, log))
+
+        restart()
+        yield SaslBroker(f"127.0.0.1:{closed}", f"127.0.0.1:{plain}", log, restart)
+
+
+@contextmanager
+def _running(command: list[str], log: Path) -> Iterator[None]:
     with (
         log.open("wb") as file,
         subprocess.Popen(
-            [*command, "broker", "start", "--stop-with-stdin", *flags],
+            command,
             cwd=ROOT,
             stdin=subprocess.PIPE,
             stdout=file,
@@ -63,7 +77,7 @@ def sasl_broker(
     ):
         try:
             wait_for(lambda: _serves(process, log), READY_S, "the broker to serve")
-            yield SaslBroker(f"127.0.0.1:{closed}", f"127.0.0.1:{plain}", log)
+            yield
         finally:
             process.terminate()
             process.wait(STOP_S)

@@ -237,7 +237,8 @@ def send(
     warn_of_idle_headers(name, headers, target)
     if delay is not None:
         name, lines = delay_topic_for(name, delay, target, creates=True), delay.applied(lines)
-    send_all(sender(name, target), name, -1, common, lines, Tally(), SENT_S, output)
+    tally = Tally.of(target)
+    send_all(sender(name, target, tally.logins), name, -1, common, lines, tally, SENT_S, output)
 
 
 @queue.command("list", epilog="Example: quorate queue list thumbnails --output json")

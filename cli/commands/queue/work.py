@@ -22,7 +22,7 @@ from cli.terminal.output import note
 from metadata.input.text import hint
 from partitions.client import Client, ClientError
 from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, ShareConsumer
-from partitions.tools.admin.connecting import complete, connected, failure, run, told
+from partitions.tools.admin.connecting import complete, connected, failure, long_running, run, told
 from partitions.tools.admin.queues.lookup import ShareQueue, find_queue
 from partitions.tools.admin.queues.progress import offsets
 from partitions.tools.admin.queues.stats import settings_of
@@ -87,6 +87,7 @@ def work(
     """
     if reason := obstacle(command[0]):
         raise Invalid(reason)
+    target = long_running(target)
     queue = run(target, require_settings, name)
     locks, interrupts = MessageLocks(), Signals()
     deliveries_max = DeliveriesMax(queue.group, target).ask

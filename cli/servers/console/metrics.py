@@ -46,11 +46,12 @@ _WANTED: Final = history.METRICS | FOR_PAGES | {_IDENTITY}
 _SETTING: Final = "admin.listener"
 
 
-def reader(tls: ssl.SSLContext | None) -> Read:
-    """Return a function that scrapes a port in a thread, over HTTP or, with `tls`, also HTTPS."""
+def reader(tls: Callable[[], ssl.SSLContext | None]) -> Read:
+    """Return a function that scrapes a port in a thread, over HTTP or, if `tls` returns a context,
+    also HTTPS."""
 
     def read(port: Address) -> list[MetricSample]:
-        page = broker_metrics.get(port, "/metrics", time.monotonic() + LIMIT_S, tls).body
+        page = broker_metrics.get(port, "/metrics", time.monotonic() + LIMIT_S, tls()).body
         return parsed(page)
 
     return lambda port: in_thread(partial(read, port))

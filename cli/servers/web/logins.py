@@ -11,8 +11,8 @@ import secrets
 from base64 import b64decode
 from collections.abc import Callable
 from contextlib import closing, suppress
-from dataclasses import dataclass, field
-from functools import partial
+from dataclasses import dataclass, field, replace
+from functools import cached_property, partial
 from typing import Final
 
 import trio
@@ -92,9 +92,8 @@ class Logins:
                 text = f"users can log in here with {', '.join(PASSWORDS)} or {TOKENS}"
                 raise Invalid(f"client setting sasl.mechanism: {text}")
             settings["security.protocol"] = protocol.removeprefix("sasl_")
-        self._security = connecting.security(
-            Target(target.bootstrap, target.timeout_s, tuple(settings.items()))
-        )
+        without_sasl = replace(target, client_settings=tuple(settings.items()))
+        self._security = connecting.security(connecting.long_running(without_sasl))
         self.anonymous = self._user("", None)
         self._known: dict[bytes, WebUser] = {}
         """Users are cached by a keyed digest of their credentials, least recently used first."""
@@ -109,7 +108,11 @@ class Logins:
     def own(self) -> Client:
         """Create a client that authenticates with the server's own credentials, and not a
         user's."""
-        return self._client(self._network(connecting.security(self.target)))
+        return self._client(self._network(self._own_security))
+
+    @cached_property
+    def _own_security(self) -> Security:
+        return connecting.security(connecting.long_running(self.target))
 
     def close(self) -> None:
         """Close the connections of all users."""
@@ -186,7 +189,13 @@ class Logins:
         return user
 
     def _user(self, name: str, authenticator: Authenticator | None) -> WebUser:
-        own = self._network(Security(self._security.tls, authenticator))
+        def renew() -> Security:
+            return Security(self._security.current().tls, authenticator)
+
+        # Only the certificate is renewed. A refusal is not retried: it logs the user out.
+        renews = self._security.renew is not None
+        security = Security(self._security.tls, authenticator, renew=renew if renews else None)
+        own = self._network(security)
         return WebUser(name, own, self._client(own), authenticator, own.now_s())
 
     def _client(self, own: Network) -> Client:

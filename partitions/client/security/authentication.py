@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from partitions import wire
-from partitions.client import ClientConnection, ClientError, FailureStage
-from partitions.client.security.protection import Authenticator, BlockingCaller, Exchange
+from partitions.client import ClientError, FailureStage
+from partitions.client.security.interfaces import Authenticator, BlockingCaller, Exchange
 from partitions.errors import ErrorCode
 
 VERSION: Final = 1
@@ -17,7 +17,7 @@ MESSAGES_MAX: Final = 16
 
 
 async def authenticate(
-    connection: ClientConnection,
+    send: Callable[[wire.Request[Any], int, float], Awaitable[Any]],
     authenticator: Authenticator,
     host: str,
     left_s: Callable[[], float],
@@ -26,12 +26,12 @@ async def authenticate(
     """Authenticate within `left_s()` seconds, and return the session's lifetime in ms, or 0 if
     unlimited.
 
-    This raises ClientError, and whatever the connection raises.
+    `send` works like `ClientConnection.request`. This raises ClientError, and whatever that raises.
     """
     exchange = authenticator.exchange(host)
     message = await blocking(partial(next, exchange))
     handshake = wire.sasl_handshake.SaslHandshakeRequest(mechanism=authenticator.mechanism)
-    offer = await connection.request(handshake, VERSION, left_s())
+    offer = await send(handshake, VERSION, left_s())
     if offer.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:
         accepted = " or ".join(offer.mechanisms) or "another one"
         raise refused(
@@ -42,12 +42,12 @@ async def authenticate(
         raise refused("this port has no authentication: set security.protocol to PLAINTEXT or SSL")
     for _ in range(MESSAGES_MAX):
         request = wire.sasl_authenticate.SaslAuthenticateRequest(auth_bytes=message)
-        response = await connection.request(request, VERSION, left_s())
+        response = await send(request, VERSION, left_s())
         if response.error_code:
             raise _rejected(authenticator)
         reply = await blocking(partial(_reply, exchange, bytes(response.auth_bytes)))
         if reply is None:
-            return response.session_lifetime
+            return int(response.session_lifetime)
         message = reply
     raise refused(f"the authentication is not complete after {MESSAGES_MAX} messages")
 
@@ -66,6 +66,8 @@ def refused(reason: str) -> ClientError:
 
 
 def _rejected(authenticator: Authenticator) -> ClientError:
+    if isinstance(authenticator, Bearer):
+        authenticator.on_refusal()
     return ClientError(authenticator.refusal, FailureStage.SETTINGS, is_credential_rejected=True)
 
 
@@ -101,14 +103,25 @@ class Password(NamedTuple):
             raise refused(f"this server may be an impostor, because {error}") from error
 
 
+def user_of(authenticator: Authenticator | None) -> str | None:
+    """Return the name of the user, if the credentials are a password."""
+    return authenticator.user if isinstance(authenticator, Password) else None
+
+
 class Bearer:
     """Authenticates with OAUTHBEARER (RFC 7628)."""
 
     mechanism = "OAUTHBEARER"
     refusal = "it does not accept the token: its log says why; check sasl.oauthbearer.*"
 
-    def __init__(self, token: Callable[[], str], extensions: Mapping[str, str]) -> None:
+    def __init__(
+        self,
+        token: Callable[[], str],
+        extensions: Mapping[str, str],
+        on_refusal: Callable[[], None] = lambda: None,
+    ) -> None:
         self.token = token
+        self.on_refusal = on_refusal
         self._extensions = extensions
 
     def exchange(self, host: str) -> Exchange:

@@ -6,7 +6,7 @@ import gssapi
 from gssapi.exceptions import GSSError
 
 from partitions.client.security.authentication import refused
-from partitions.client.security.protection import Exchange
+from partitions.client.security.interfaces import Exchange
 
 NO_PROTECTION = b"\1\0\0\0"
 """No GSSAPI security layer, as in Kafka: signing and encryption are left to TLS."""

@@ -2,38 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Generator
-from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
+from collections.abc import Callable
+from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
     import ssl
 
-T = TypeVar("T")
-Exchange = Generator[bytes, bytes, None]
-"""An Exchange yields the client's SASL messages of one authentication, and is sent the broker's."""
-
-
-class BlockingCaller(Protocol):
-    """Runs a function that may block, either directly or in a thread."""
-
-    def __call__(self, call: Callable[[], T], /) -> Awaitable[T]:
-        """Run `call`, and return its result."""
-
-
-class Authenticator(Protocol):
-    """Holds a client's credentials, and presents them with one SASL mechanism."""
-
-    @property
-    def mechanism(self) -> str:
-        """Return the name of the SASL mechanism, such as PLAIN."""
-
-    @property
-    def refusal(self) -> str:
-        """Return the error message for when the broker rejects the credentials."""
-
-    def exchange(self, host: str) -> Exchange:
-        """Start a SASL exchange with this host. It may block for a token or a ticket, or raise
-        ClientError."""
+    from partitions.client.security.interfaces import Authenticator
+    from partitions.client.security.refusals import LoginRefusals
 
 
 class Security(NamedTuple):
@@ -43,6 +19,14 @@ class Security(NamedTuple):
     authenticator: Authenticator | None = None
     option: str = "--client-config"
     """Error messages name this command-line option as the way to supply security settings."""
+    renew: Callable[[], Security] | None = None
+    """Returns the context and the credentials that are on disk now, for a long-running program."""
+    refusals: LoginRefusals | None = None
+    """If this is set, a refused login is retried once the client has worked."""
+
+    def current(self) -> Security:
+        """Return the TLS context and the credentials for a new login. This may read files."""
+        return self if self.renew is None else self.renew()
 
     def why_closed(self) -> str:
         """Return a hint about the TLS or SASL settings that the client may lack. It is appended to

@@ -4,6 +4,7 @@ ones."""
 from __future__ import annotations
 
 import json
+import math
 import re
 import ssl
 import threading
@@ -21,8 +22,12 @@ from partitions.client.security.authentication import refused
 
 RESPONSE_BYTES_MAX: Final = 1 << 20
 KEPT_S: Final = 30.0
-"""An OAuth access token is reused for all connections that are opened within this many seconds
-after it was fetched."""
+"""A token is reused for at most this many seconds, unless the provider has no new one."""
+LIFETIME_USED: Final = 0.5
+"""A token is replaced after this fraction of its `expires_in`, if that is sooner."""
+PAUSE_S: Final = 1.0
+"""A refused token is replaced, and a failed request is repeated, after this many seconds."""
+_BUSY: Final = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
 _TOKEN: Final = re.compile(r"[!-~]+")
 
 
@@ -63,28 +68,53 @@ class Provider:
         )
         self._timeout_s = timeout_s
         self._lock = threading.Lock()
-        self._token, self._expires = "", 0.0
+        self._token = ""
+        self._asked_s = self._due_s = self._expires_s = -math.inf
+        self._error: Exception | None = None
+        """Why the last request has failed, if it has."""
 
     def token(self) -> str:
         """Return a cached or new token. Raise OSError if a retry may succeed, and otherwise
-        ClientError."""
+        ClientError.
+
+        While the provider fails, the last token is returned until it expires.
+        """
         with self._lock:
-            if time.monotonic() >= self._expires:
-                try:
-                    self._token = self._fetch()
-                except (OSError, HTTPException, ValueError, RecursionError) as error:
-                    raise self._failure(error) from error
-                self._expires = time.monotonic() + KEPT_S
+            if time.monotonic() >= self._due_s:
+                self._renew()
+            if self._error is not None and time.monotonic() >= self._expires_s:
+                raise self._error.with_traceback(None)
             return self._token
+
+    def refused(self) -> None:
+        """Have the token replaced soon, because a broker has refused it. This does not block."""
+        if self._error is None:
+            self._due_s = min(self._due_s, self._asked_s + PAUSE_S)
+
+    def _renew(self) -> None:
+        self._asked_s = time.monotonic()
+        try:
+            self._token, lifetime_s = self._fetch()
+        except (OSError, HTTPException, ValueError, RecursionError) as error:
+            # A provider that hangs holds up each login that asks it. So it is asked rarely while
+            # the last token is good.
+            now_s = time.monotonic()
+            pause_s = max(_retry_after_s(error), (self._expires_s - now_s) / 2)
+            self._error, self._due_s = self._failure(error), now_s + min(KEPT_S, pause_s)
+            return
+        kept_s = KEPT_S if lifetime_s is None else min(KEPT_S, LIFETIME_USED * lifetime_s)
+        self._error, self._due_s = None, self._asked_s + kept_s
+        self._expires_s = self._asked_s + (lifetime_s or 0)
 
     def _failure(self, error: Exception) -> Exception:
         reason, passes = f"no token from {self._url}: {error}", isinstance(error, OSError)
         if isinstance(error, HTTPError):
             error.close()
-            passes = error.code >= HTTPStatus.INTERNAL_SERVER_ERROR
+            passes = error.code >= HTTPStatus.INTERNAL_SERVER_ERROR or error.code in _BUSY
         return OSError(reason) if passes else refused(f"{reason}; check sasl.oauthbearer.*")
 
-    def _fetch(self) -> str:
+    def _fetch(self) -> tuple[str, float | None]:
+        """Return a new token, and its lifetime in seconds if the provider tells that."""
         if self._form is None:
             asking = request.Request(self._url, headers={"Metadata": "true"})
         else:
@@ -97,4 +127,14 @@ class Provider:
         token = document.get("access_token") if isinstance(document, dict) else None
         if not isinstance(token, str) or not _TOKEN.fullmatch(token):
             raise ValueError("the token endpoint's response has no access_token")
-        return token
+        return token, _seconds(document.get("expires_in"))
+
+
+def _seconds(value: object) -> float | None:
+    """Parse a number of seconds, which some providers send as text."""
+    return float(str(value)) if re.fullmatch(r"[0-9]{1,10}(\.[0-9]+)?", str(value)) else None
+
+
+def _retry_after_s(error: Exception) -> float:
+    asked_s = _seconds(error.headers.get("Retry-After")) if isinstance(error, HTTPError) else None
+    return max(PAUSE_S, asked_s or 0)

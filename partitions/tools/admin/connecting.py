@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
+from dataclasses import replace
 from functools import lru_cache
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
@@ -106,15 +107,37 @@ def network(target: Target) -> Network:
     )
 
 
-@lru_cache(maxsize=1)
 def security(target: Target) -> Security:
     """Parse the TLS and SASL settings with which the user connects to the cluster `target`. Raises
     Invalid if one is wrong."""
     if not target.client_settings:
         return Security()
+    return target.shared_security or _parsed(target)
+
+
+@lru_cache(maxsize=1)
+def _parsed(target: Target) -> Security:
     from partitions.tools.client_settings.security import parse
 
     return parse(dict(target.client_settings), target.timeout_s)
+
+
+def long_running(target: Target) -> Target:
+    """Return a copy of `target` for a program that outlives its credentials. Raises Invalid if a
+    setting is wrong.
+
+    Each login uses the files that are on disk then. Once the program has worked, a refused login is
+    logged and retried.
+    """
+    if target.credential_files is None:
+        return target
+    from partitions.client.security.refusals import LoginRefusals
+    from partitions.tools.client_settings.security import RenewedSecurity
+
+    given = dict(target.client_settings)
+    renew = RenewedSecurity(given, target.credential_files, target.timeout_s).current
+    refusals = LoginRefusals(lambda text: note(f"quorate: {text}"))
+    return replace(target, shared_security=renew()._replace(renew=renew, refusals=refusals))
 
 
 async def greet(client: Client) -> None:

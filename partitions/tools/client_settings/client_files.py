@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from difflib import get_close_matches
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -18,7 +18,7 @@ from metadata.input import files
 from metadata.input.files import InvalidFile
 from metadata.input.properties import PROPERTIES_MAX, Property, parse_properties
 from partitions.tools.client_settings import java_clients, registries
-from partitions.tools.client_settings.providers import resolved
+from partitions.tools.client_settings.providers import files_of, resolved
 
 ADDRESSES: Final = "bootstrap.servers"
 _OF_JAVA: Final = (
@@ -66,6 +66,9 @@ class ClientSettings(NamedTuple):
     settings: dict[str, str]
     """Under librdkafka's names, except for Java's `ssl.truststore.password`."""
     ignored: tuple[str, ...] = ()
+    files: tuple[str, ...] = ()
+    """The paths of the files that were read for the settings."""
+    read_again: Callable[[], ClientSettings] | None = None
 
     def warnings(self) -> list[str]:
         """Return a warning that names the ignored settings, or nothing if there are none."""
@@ -86,7 +89,8 @@ def read_client_file(path: Path) -> ClientSettings:
         if is_path(name) and value and not os.path.exists(value):
             beside = path.parent / value
             found.settings[name] = str(beside) if os.path.exists(beside) else value
-    return found
+    paths = (str(path), *files_of(given))
+    return found._replace(files=paths, read_again=partial(read_client_file, path))
 
 
 def is_path(name: str) -> bool:

@@ -45,8 +45,24 @@ def resolved(given: Sequence[Property], path: Path) -> list[Property]:
     return result
 
 
+def files_of(given: Sequence[Property]) -> list[str]:
+    """Return the paths of the files from which `resolved` takes values."""
+    values = {each.name: each.value for each in given}
+    declared = {name.strip() for name in values.get(_PROVIDERS, "").split(",")}
+    paths = []
+    for provider, location, key in [v for each in given for v in _VARIABLE.findall(each.value)]:
+        read = _KINDS.get(_kind(values, provider)) if provider in declared else None
+        if read in (_from_file, _from_directory):
+            paths.append(location if read is _from_file else os.path.join(location, key))
+    return paths
+
+
+def _kind(values: Mapping[str, str], provider: str) -> str:
+    return values.get(f"{_PROVIDERS}.{provider}.class", "").rpartition(".")[2]
+
+
 def _value(values: Mapping[str, str], provider: str, location: str, key: str) -> str:
-    kind = values.get(f"{_PROVIDERS}.{provider}.class", "").rpartition(".")[2]
+    kind = _kind(values, provider)
     if kind not in _KINDS:
         raise ValueError(
             f"the class of the config provider {provider[:80]!r} is not one of {', '.join(_KINDS)}"

@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import re
 import ssl
+import threading
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -22,6 +23,11 @@ from partitions.client.security.authentication import Bearer, Password
 from partitions.tools.client_settings import openssl
 from partitions.tools.client_settings.client_files import GUARDED, is_known
 from partitions.tools.client_settings.key_stores import with_contents
+from partitions.tools.client_settings.renewal import (
+    CredentialFiles,
+    CurrentCredentials,
+    keep_previous,
+)
 from partitions.tools.errors import Failed, Invalid
 from raftlog.system import secret_file
 
@@ -56,6 +62,38 @@ def parse(given: Mapping[str, str], timeout_s: float) -> Security:
         _context(with_contents(given)) if protocol.endswith("ssl") else None,
         _authenticator(given, timeout_s) if protocol.startswith("sasl") else None,
     )
+
+
+class RenewedSecurity:
+    """Rebuilds a client's `Security` when the files of its credentials change. It is
+    thread-safe."""
+
+    def __init__(self, given: Mapping[str, str], source: CredentialFiles, timeout_s: float) -> None:
+        """Raises Invalid if one of the settings `given` is wrong."""
+        self._given, self._source, self._timeout_s = given, source, timeout_s
+        self._security = parse(given, timeout_s)
+        self._seen = CurrentCredentials({}, 0)
+        self._edits = 0
+        self._lock = threading.Lock()
+
+    def current(self) -> Security:
+        """Return the newest TLS context and credentials that are usable."""
+        with self._lock:
+            found = self._source.current()
+            if found is not self._seen:
+                self._seen = found
+                try:
+                    self._take(found)
+                except (Failed, files.InvalidFile) as error:
+                    keep_previous(error)
+            return self._security
+
+    def _take(self, found: CurrentCredentials) -> None:
+        new = parse({**self._given, **found.settings}, self._timeout_s)
+        if found.edits == self._edits:
+            # A new certificate is no reason to try a refused password again, or to drop a token.
+            new = new._replace(authenticator=self._security.authenticator)
+        self._security, self._edits = new, found.edits
 
 
 def _wrong(name: str, reason: str) -> Failed:
@@ -194,7 +232,8 @@ def _bearer(given: Mapping[str, str], timeout_s: float) -> Authenticator:
         return _unsigned(given)
     tls, extensions = _trusting(given, "https.ca"), _pairs(given, f"{OAUTH}extensions", ",")
     if _one_of(given, f"{OAUTH}metadata.authentication.type", ("none", "azure_imds")) != "none":
-        return Bearer(Provider(_azure_url(given), None, None, tls, timeout_s).token, extensions)
+        provider = Provider(_azure_url(given), None, None, tls, timeout_s)
+        return Bearer(provider.token, extensions, provider.refused)
     url = _token_url(given)
     given = {name.replace(".client.credentials.", "."): value for name, value in given.items()}
     grant, secret = _one_of(given, f"{OAUTH}grant.type", GRANTS), None
@@ -209,8 +248,15 @@ def _bearer(given: Mapping[str, str], timeout_s: float) -> Authenticator:
         fields = {"grant_type": grant, "assertion": assertion, "scope": given.get(f"{OAUTH}scope")}
         return {name: value for name, value in fields.items() if value}
 
+    def later_form() -> dict[str, str]:
+        try:
+            return form()
+        except Failed as error:  # the key's file has changed
+            raise ValueError(error.message) from error
+
     form()  # for its errors
-    return Bearer(Provider(url, form, secret, tls, timeout_s).token, extensions)
+    provider = Provider(url, later_form, secret, tls, timeout_s)
+    return Bearer(provider.token, extensions, provider.refused)
 
 
 def _token_url(given: Mapping[str, str]) -> str:

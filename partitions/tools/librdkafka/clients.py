@@ -8,12 +8,15 @@ from __future__ import annotations
 
 import logging
 import math
+import threading
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from metadata.input.units import unit_of
+from partitions import wire
 from partitions.client import Client, ClientError, FailureStage
 from partitions.errors import ErrorCode
 from partitions.tools.admin import connecting
@@ -21,6 +24,7 @@ from partitions.tools.admin.connecting import ADVERTISED, ADVICE, WHY_SILENT, ti
 from partitions.tools.admin.error_codes import code_name, type_of
 from partitions.tools.admin.topic_partitions import why_unlisted
 from partitions.tools.errors import AuthenticationFailed, Failed, Invalid, TimedOut, Unreachable
+from partitions.tools.librdkafka.logins import FailedLogins
 from partitions.tools.notices import note, waiting
 from partitions.tools.target import Target
 from partitions.tools.threads import run_in_background, started
@@ -39,6 +43,9 @@ SUSPICIOUS_S = 1.0
 """After this many seconds without a response, check whether the broker requires TLS or SASL."""
 
 CLOSE_S = 10.0
+POLL_S = 1.0
+ERRORS_MAX = 100
+"""This many of a client's queued errors are searched for a failed login."""
 
 _silent = logging.getLogger("quorate.cli.librdkafka")
 _silent.addHandler(logging.NullHandler())
@@ -80,6 +87,31 @@ def check_security(target: Target, address: Address, limit_s: float) -> None:
         raise connecting.nobody_responds([found])
 
 
+def tls_refusal(target: Target) -> str:
+    """Return why TLS fails with the first broker that responds, or an empty string if it does not.
+
+    No password is sent, because each refusal of one may count towards locking the account.
+    """
+    given = dict(target.client_settings)
+    if not given.get("security.protocol", "").lower().endswith("ssl") or "ssl.curves.list" in given:
+        return ""
+    given["security.protocol"] = "ssl"
+    only_tls = replace(target, client_settings=tuple(given.items()))
+    request = wire.api_versions.ApiVersionsRequest()
+    with (
+        suppress(Failed),
+        connecting.connected(only_tls) as client,
+    ):
+        for address in target.bootstrap:
+            try:
+                connecting.complete(client.send(address, request, version=0))
+                break
+            except ClientError as error:
+                if error.failure is FailureStage.SETTINGS and not error.is_closed_at_once:
+                    return str(error)
+    return ""
+
+
 def settings(target: Target, **more: Any) -> dict[str, Any]:
     """Build the configuration of a librdkafka client for the cluster `target`. `more` overrides
     quorate's defaults, and the user's own client settings override both."""
@@ -116,12 +148,35 @@ def producer(target: Target, **more: Any) -> Producer:
         refuse_settings(error)
 
 
+@contextmanager
+def polled(client: Producer) -> Iterator[None]:
+    """Run a producer's callbacks in a thread during the `with` statement, so that its errors are
+    reported even while the caller waits for input."""
+    ended = threading.Event()
+
+    def poll() -> None:
+        while not ended.wait(POLL_S):
+            client.poll(0)
+
+    polling = started(poll)
+    try:
+        yield
+    finally:
+        ended.set()
+        polling.result()
+
+
 def consumer(target: Target, **more: Any) -> Consumer:
     """Check that the cluster is reachable, and create a consumer. Unless `more` has a `group.id`,
     the caller must `assign` its partitions."""
+    reach(target)
+    return new_consumer(target, **more)
+
+
+def new_consumer(target: Target, **more: Any) -> Consumer:
+    """Create a consumer like `consumer`, but also while the cluster is unreachable."""
     from confluent_kafka import Consumer, KafkaException
 
-    reach(target)
     defaults = {"group.id": CONSUMER_GROUP, "enable.auto.commit": False}
     group = {"group.id": more["group.id"]} if "group.id" in more else {}  # not the client file's
     try:
@@ -145,13 +200,17 @@ def refuse_settings(error: Exception) -> NoReturn:
 
 
 def metadata(
-    client: Any, target: Target, check: Callable[[], object] = lambda: None
+    client: Any,
+    target: Target,
+    check: Callable[[], object] = lambda: None,
+    logins: FailedLogins | None = None,
 ) -> ClusterMetadata:
     """Request the brokers and all topics through librdkafka. Raises TimedOut without a response.
 
     Ctrl-C, or an exception from the callback `check`, ends the wait at once. `client` must not be
     closed then, because a background thread still uses it. The cluster is known to accept
-    connections by now, so a transport failure means that the broker does not respond.
+    connections by now, so a transport failure means that the broker does not respond, unless
+    `logins`, which gets the client's errors, knows better.
     """
     from confluent_kafka import KafkaError as Codes
     from confluent_kafka import KafkaException
@@ -173,6 +232,11 @@ def metadata(
     except KafkaException as error:
         if error.args[0].code() not in (Codes._TRANSPORT, Codes._TIMED_OUT):
             fail(error.args[0], target, "asking for metadata")
+        if logins is not None:
+            for _ in range(ERRORS_MAX):  # A consumer's poll may end after one callback.
+                client.poll(0)
+            if logins.reason:
+                raise AuthenticationFailed(f"cannot log in: {logins.reason}") from error
         raise TimedOut(
             f"connected, but no broker responds within {target.timeout_s:g} s ({target.servers}); "
             f"one {WHY_SILENT}"

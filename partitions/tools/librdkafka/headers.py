@@ -36,7 +36,7 @@ class StoredHeaders:
         partition = TopicPartition(message.topic() or "", message.partition() or 0)
         offset = message.offset() or 0
         if (partition, offset) not in self._fetched:
-            self._fetched = run(self._target, _headers_from, partition, offset)
+            self._fetched = run(self._target.renewed(), _headers_from, partition, offset)
         if (partition, offset) not in self._fetched:
             raise Failed(
                 f"the headers at offset {offset} of {partition[0]} partition {partition[1]} "

@@ -85,7 +85,7 @@ def registry_of(target: Target) -> RegistryAccess:
         from partitions.tools.client_settings.security import parse
 
         is_sasl = kafka.get("security.protocol", "").lower().startswith("sasl")
-        plain = kafka | {"security.protocol": "sasl_plaintext"}
+        plain = dict(target.renewed().client_settings) | {"security.protocol": "sasl_plaintext"}
         return parse(plain, target.timeout_s).authenticator if is_sasl else None
 
     return RegistryAccess(

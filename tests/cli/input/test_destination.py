@@ -130,7 +130,7 @@ def test_a_profile_keeps_address_and_credentials(quorate, monkeypatch):
     assert (str(found), found.settings["sasl.password"]) == ("a:1 (profile prod)", "hunter2")
     assert found.settings["security.protocol"] == "SASL_SSL"
     quorate("profile", "use", "prod")
-    assert decided() == found
+    assert decided()._replace(credential_files=found.credential_files) == found
     assert decided("--profile", "none").settings == {}
     quorate("profile", "set", "prod", "-b", "b:1")
     assert (str(decided()), decided().settings) == ("b:1 (profile prod)", found.settings)

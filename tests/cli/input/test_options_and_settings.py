@@ -13,6 +13,7 @@ from metadata.input.files import InvalidFile
 from partitions.tools.addresses import parse_addresses
 from partitions.tools.client_settings.client_files import read_client_file
 from partitions.tools.librdkafka import clients
+from partitions.tools.librdkafka.logins import FailedLogins
 
 PROVIDERS = (
     "config.providers=file, env,dir,vault\nconfig.providers.vault.class=a.Vault\n"
@@ -60,7 +61,7 @@ def test_a_producers_file(quorate, mock, used, text, options, acks, idempotence)
 def test_a_queue_keeps_its_guarantees(mock, used):
     mock.create("jobs")
     weak = (("acks", "0"), ("enable.idempotence", "false"))
-    sender("jobs", Target(tuple(parse_addresses(mock.bootstrap, 0)), 10, weak))
+    sender("jobs", Target(tuple(parse_addresses(mock.bootstrap, 0)), 10, weak), FailedLogins())
     assert used["enable.idempotence"] is True and "acks" not in used
 
 

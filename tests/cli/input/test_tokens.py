@@ -7,12 +7,14 @@ import threading
 from base64 import urlsafe_b64decode
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
+from types import SimpleNamespace
 from urllib.parse import parse_qsl
 
 import pytest
 from joserfc import jwk, jwt
 
 from partitions.client import ClientError
+from partitions.client.security import tokens
 from partitions.tools.client_settings.security import GRANTS, parse
 from partitions.tools.errors import Failed
 from tests.cli.input.test_destination import decided
@@ -111,12 +113,35 @@ def test_a_token_without_signature_and_kafkas_refusal():
         (200, b"<html>", ClientError),
         (200, b'{"access_token": 1}', ClientError),
         (503, b"", OSError),
+        (429, b"", OSError),
     ],
 )
 def test_only_an_outage_of_the_provider_is_retried(provider, status, body, error):
     provider.status, provider.body = status, body
     with pytest.raises(error, match="no token from http://127"):
         next(authenticator(provider.setting | SECRET).exchange("a"))
+
+
+def test_a_token_is_replaced_in_time_and_outlasts_a_busy_provider(provider, monkeypatch):
+    found, clock = authenticator(provider.setting | SECRET), SimpleNamespace()
+    monkeypatch.setattr(tokens, "time", clock)
+
+    def at(second, answer, status=200):
+        clock.monotonic = lambda: second
+        provider.status = status
+        provider.body = json.dumps({"access_token": answer, "expires_in": "10"}).encode()
+        return found.token(), len(provider.requests)
+
+    assert [at(0, "a"), at(4, "b"), at(5, "b")] == [("a", 1), ("a", 1), ("b", 2)]
+    assert [at(10, "", 429), at(11, "", 429)] == [("b", 3), ("b", 3)]
+    with pytest.raises(OSError, match="429"):
+        at(15, "", 429)
+    assert at(16, "c") == ("c", 5)
+    exchange = found.exchange("a")
+    next(exchange)
+    with pytest.raises(ClientError):
+        exchange.send(b'{"status":"invalid_token"}')
+    assert at(17, "d") == ("d", 6)
 
 
 @pytest.mark.parametrize(

@@ -87,7 +87,8 @@ async def client_of(visit: Visit) -> RegistryClient:
     """
 
     async def make() -> RegistryAccess:
-        registry = await trio.to_thread.run_sync(registry_of, visit.target)  # It reads files.
+        # It reads files.
+        registry = await trio.to_thread.run_sync(lambda: registry_of(visit.target.renewed()))
         if (authenticator := visit.user.authenticator) is not None:
             return replace(registry, authorization=None, kafka_authenticator=lambda: authenticator)
         return registry

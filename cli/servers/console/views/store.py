@@ -133,7 +133,7 @@ def _tls(visit: Visit, stack: ExitStack) -> Tls:
     Users who log in do not get the console's client certificate, since the store would grant them
     the permissions of its name.
     """
-    settings = dict(visit.target.client_settings)
+    settings = dict(visit.target.renewed().client_settings)
 
     def file(pem: str) -> str:
         return pem and stack.enter_context(secret_file(pem.encode()))

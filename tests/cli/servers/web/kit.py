@@ -93,7 +93,8 @@ class _Connection:
     async def _open(self, timeout_s: float) -> None:
         await self._inner.open(timeout_s)
         if (authenticator := self._bridge.security.authenticator) is not None:
-            await authenticate(self._inner, authenticator, self._host, lambda: timeout_s, _at_once)
+            send = self._inner.request
+            await authenticate(send, authenticator, self._host, lambda: timeout_s, _at_once)
 
     async def request(self, request, version, timeout_s):
         async def exchange():

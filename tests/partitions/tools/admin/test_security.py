@@ -5,9 +5,7 @@ from __future__ import annotations
 import socket
 import ssl
 import subprocess
-import threading
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -25,27 +23,10 @@ from partitions.tools.client_settings import client_files, openssl
 from partitions.tools.client_settings.security import parse
 from partitions.tools.errors import Failed
 from partitions.tools.librdkafka import clients
+from tests.partitions.client.kit import PATIENCE_S, server
 from tests.platforms import openssl_pointer
 
-PATIENCE_S = 20.0
 AUTHORITY = trustme.CA()
-
-
-@contextmanager
-def server(serve: Callable[[socket.socket], object]) -> Iterator[Address]:
-    """Calls `serve` with one connection, and closes it."""
-
-    def run() -> None:
-        connection, _ = listener.accept()
-        with connection:
-            connection.settimeout(PATIENCE_S)
-            serve(connection)
-
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        thread = threading.Thread(target=run)
-        thread.start()
-        yield Address("localhost", listener.getsockname()[1])
-        thread.join(PATIENCE_S)
 
 
 def why_not(address: Address, **settings: str) -> str:
