@@ -108,7 +108,9 @@ class _GroupFetch(NamedTuple):
             is_known = await Call[bool](partial(self._catch_up, coordinator))
             await self.slices.wait(len(coordinator.offsets(self.asked.group_id)))
             if is_known and not gather.done:
-                learn = partial(self.services.groups.rewinds.learn, self._positions(coordinator))
+                # Read them here: an exception within `learn` would end the broker.
+                positions = list(self._positions(coordinator))
+                learn = partial(self.services.groups.rewinds.learn, positions)
                 is_known = await Call[bool](partial(learn, own_epoch=coordinator.epoch))
             error = self._readiness(coordinator, is_known=is_known)
         if gather.done:

@@ -14,6 +14,7 @@ from jepsen.simulated.run import SimulatedRun
 from partitions.broker.protected import OF_ONE_COORDINATOR
 from partitions.coordinators.runtime import coordinators, guard
 from partitions.coordinators.runtime.coordinator import CoordinatorState, PartitionCoordinator
+from partitions.errors import ErrorCode
 from partitions.testing.logs import quiet_logs
 from raftlog.boundary import watching
 
@@ -97,7 +98,7 @@ class RunWithBugs(SimulatedRun):
         await self.context.pause(max(2, self.context.pool.calm_s))
 
 
-def check(monkeypatch, workload, scenario, seed):
+def finished(monkeypatch, workload, scenario, seed):
     monkeypatch.setattr(coordinators, "RELOAD_FIRST_US", 50_000)
     monkeypatch.setattr(coordinators, "RELOAD_MAX_US", 400_000)
     run, former = RunWithBugs(SimulationPlan(workload, scenario, seed)), sys.gettrace()
@@ -107,6 +108,11 @@ def check(monkeypatch, workload, scenario, seed):
     finally:
         sys.settrace(former)
     assert [str(each.error) for each in contained] == run.raised != [], (contained, run.raised)
+    return run
+
+
+def check(monkeypatch, workload, scenario, seed):
+    run = finished(monkeypatch, workload, scenario, seed)
     verdict = run.verdict()
     assert verdict.valid is True, (verdict, run.raised)
     for broker in run.cluster.running():
@@ -137,3 +143,15 @@ def test_bugs_cost_nothing_that_was_acknowledged(monkeypatch, workload):
 )
 def test_more_bugs_and_every_second_time_faults(monkeypatch, workload, faults, seed):
     check(monkeypatch, workload, faults if seed % 2 else "quiet", seed)
+
+
+@pytest.mark.guard
+def test_the_checker_notices_if_waiting_requests_are_told_that_they_have_succeeded(monkeypatch):
+    reply = guard._Reply.__call__
+
+    def lying(self, error, *rest):
+        reply(self, ErrorCode.NONE if self._guard.is_stopped else error, *rest)
+
+    monkeypatch.setattr(guard._Reply, "__call__", lying)
+    verdicts = (finished(monkeypatch, "offsets", "quiet", seed).verdict() for seed in range(1, 21))
+    assert any(verdict.valid is False for verdict in verdicts)
