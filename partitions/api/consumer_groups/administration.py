@@ -7,6 +7,7 @@ brokers.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 
 from partitions.api.consumer_groups.descriptions import describe_each
@@ -152,6 +153,9 @@ def delete(
     gather = Gather[delete_groups.DeleteGroupsResponse]()
     slices = RequestSlices(services.groups.request_slices, context, gather)
 
+    def is_awaited() -> bool:
+        return not gather.done
+
     def begin(result: delete_groups.DeletableGroupResult) -> None:
         try:
             services.access.require(context, Operation.DELETE, group_resource(result.group_id))
@@ -160,7 +164,7 @@ def delete(
             result.error_code, result.error_message = error.code.value, error.message
             return
         slices.spent += len(coordinator.offsets(result.group_id))
-        run_part(context, gather, _delete(services, context, coordinator, result))
+        run_part(context, gather, _delete(services, context, coordinator, result, is_awaited))
 
     results = [
         delete_groups.DeletableGroupResult(
@@ -179,21 +183,27 @@ async def _delete(
     context: RequestContext,
     coordinator: GroupCoordinator,
     result: delete_groups.DeletableGroupResult,
+    is_awaited: Callable[[], bool],
 ) -> None:
+    """Delete one group. No step begins after the response, when the group may be in use again."""
     group_id = result.group_id
 
     def delete(done: Done) -> None:
         if refusal := coordinator.delete(group_id, done):
             done(refusal)
 
-    error = await _delete_share_states(services, coordinator, group_id)
-    error = error or await Call[ErrorCode](delete)
+    error = await _delete_share_states(services, coordinator, group_id, is_awaited)
+    if not error:
+        error = await Call[ErrorCode](delete) if is_awaited() else ErrorCode.REQUEST_TIMED_OUT
     services.access.audit.changed(context, [(f"group:{group_id}", error.name)])
     result.error_code = error.value
 
 
 async def _delete_share_states(
-    services: GroupServices, coordinator: GroupCoordinator, group_id: str
+    services: GroupServices,
+    coordinator: GroupCoordinator,
+    group_id: str,
+    is_awaited: Callable[[], bool],
 ) -> ErrorCode:
     """Delete the per-partition state of the group, if it is a share group without members.
 
@@ -208,7 +218,8 @@ async def _delete_share_states(
     group = coordinator.get(group_id, ShareGroupKind)
     if group is None or group.machine.members:
         return ErrorCode.NON_EMPTY_GROUP if group else ErrorCode.NOT_COORDINATOR
-    return await Call[ErrorCode](partial(services.share_groups.states.delete_all, group_id))
+    delete_all = partial(services.share_groups.states.delete_all, group_id, is_wanted=is_awaited)
+    return await Call[ErrorCode](delete_all)
 
 
 def refuse_delete(

@@ -22,7 +22,11 @@ ITEM_COST = 3
 
 
 class RequestSlices:
-    """Runs the parts of one request in order, and makes its response wait for them."""
+    """Runs the parts of one request in order, and makes its response wait for them.
+
+    Once the request has timed out or its client has left, no further part begins. It could
+    otherwise change something long after the client has moved on.
+    """
 
     def __init__(self, slices: TimeSlices, context: RequestContext, gather: Gather[R]) -> None:
         self._slices = slices
@@ -49,6 +53,8 @@ class RequestSlices:
 
     def _run_slice(self) -> None:
         self.spent = 0
+        if self._gather.done:
+            self._waiting.clear()
         while self._waiting and self.spent < SLICE_COST:
             # The part stays in the queue while it runs, so that it schedules no second slice.
             cost, part = self._waiting[0]

@@ -314,21 +314,27 @@ class ShareStates:
 
         confirmed()
 
-    def delete_all(self, group_id: str, done: Done) -> None:
+    def delete_all(self, group_id: str, done: Done, is_wanted: Callable[[], bool]) -> None:
         """Delete the share group's stored delivery state for all topic partitions, at all share
-        coordinators."""
+        coordinators, as `delete_each` does."""
 
         def listed(error: ErrorCode, states: dict[ShareKey, ShareProgress]) -> None:
             if error is not ErrorCode.NONE:
                 done(error)
             else:
-                self.delete_each(list(states), done)
+                self.delete_each(list(states), done, is_wanted)
 
         self.of_group(group_id, listed)
 
-    def delete_each(self, keys: Sequence[ShareKey], done: Done) -> None:
+    def delete_each(
+        self, keys: Sequence[ShareKey], done: Done, is_wanted: Callable[[], bool] = lambda: True
+    ) -> None:
         """Delete the states of these share partitions, DELETED_AT_ONCE at a time. If a deletion
-        fails, `done` gets its error, and later ones are not begun."""
+        fails, `done` gets its error, and later ones are not begun. Nor are they once `is_wanted()`
+        is false, which gives REQUEST_TIMED_OUT."""
+        if not is_wanted():
+            done(ErrorCode.REQUEST_TIMED_OUT)
+            return
         some = keys[:DELETED_AT_ONCE]
         errors = []
 
@@ -339,7 +345,7 @@ class ShareStates:
             if any(errors):
                 done(max(filter(None, errors)))
             else:
-                self.delete_each(keys[len(some) :], done)
+                self.delete_each(keys[len(some) :], done, is_wanted)
 
         if not keys:
             done(ErrorCode.NONE)

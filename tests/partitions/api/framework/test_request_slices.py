@@ -48,6 +48,21 @@ def test_a_group_that_is_not_reached_in_time_does_not_look_as_if_it_had_no_offse
     assert {each.error_code for each in answer.groups} == {ErrorCode.COORDINATOR_NOT_AVAILABLE}
 
 
+def test_no_group_is_deleted_after_the_response(monkeypatch):
+    monkeypatch.setattr(request_slices, "SLICE_COST", 1)
+    (services, _), steps = with_groups(), []
+    services.groups.request_slices.later = steps.append
+    client = Client(services)
+    client.send(42, 2, wire.delete_groups.DeleteGroupsRequest(groups_names=["a", "c"]))
+    go_on(services)
+    services.reactor.advance(6_000_000)
+    ((_, answer),) = client.receive()
+    assert [each.error_code for each in answer.results] == [0, ErrorCode.COORDINATOR_NOT_AVAILABLE]
+    steps.pop()()
+    go_on(services)
+    assert sorted(services.groups.at(0).ids()) == ["b", "c"]
+
+
 def test_many_share_states_are_deleted_in_several_steps(monkeypatch):
     monkeypatch.setattr(state_coordinators, "DELETED_AT_ONCE", 2)
     services, topic_id = ordinary.broker()

@@ -159,6 +159,17 @@ def test_a_new_group_with_the_name_of_a_deleted_one_begins_anew(services: FakeSe
     assert Member(services, "b", 2).fetch() == [(0, 9)]
 
 
+def test_nothing_is_deleted_after_the_deletion_has_timed_out(services: FakeServices) -> None:
+    before, client = offsets(services), Client(services)
+    client.send(42, 2, wire.delete_groups.DeleteGroupsRequest(groups_names=[GROUP]))
+    services.reactor.advance(6_000_000)  # the listing of the states waits for a majority
+    ((_, answer),) = client.receive()
+    assert answer.results[0].error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
+    for _ in range(3):
+        go_on(services)
+    assert offsets(services) == before != {}
+
+
 def test_a_state_that_could_not_be_loaded_is_not_taken_for_none(services: FakeServices) -> None:
     (coordinator,) = services.share_states.all()
     coordinator.state = CoordinatorState.FAILED
