@@ -26,7 +26,7 @@ from partitions.copy.backup.decisions import DecisionLog
 from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.files import STORE, USERS
 from partitions.copy.backup.layout import RecoveryPoint
-from partitions.copy.backup.loss_warnings import offsets_of, some_of
+from partitions.copy.backup.loss_warnings import offsets_of
 from partitions.copy.backup.plan import RestoreSelection
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.restore import BackupRestore, RestoreOptions
@@ -35,6 +35,7 @@ from partitions.copy.backup.writer import BackupWriter, cluster_id_of
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.comparison import CopyComparison
 from partitions.copy.copier import CopyCycle
+from partitions.copy.findings import Finding, Kind, difference, notice, some_of
 from partitions.copy.model import (
     BackupDamaged,
     CopyError,
@@ -321,9 +322,9 @@ async def restore(
     options: RestoreOptions,
     store: StoreAccess,
     dry_run: bool,
-) -> Document:
-    """Restore a backup into a cluster, and return a summary. If that has `faults`, records are
-    missing, and the topics stay closed to producers."""
+) -> tuple[Document, list[Finding]]:
+    """Restore a backup into a cluster, and return a summary and the findings. If the summary has
+    `faults`, records are missing, and the topics stay closed to producers."""
     with running.client_of(cluster) as client:
         options = dataclasses.replace(
             options, credentials=_credentials(cluster), matching=_matching
@@ -335,14 +336,16 @@ async def restore(
         if snapshot is not None:
             if not work.is_opening:
                 await brokers_store.check()
-            work.plan.notices.append(
-                "the key-value store has its own revisions: lock tokens are lower than before"
-            )
+            when = iso(work.plan.description.taken_ms)
+            work.plan.findings.append(notice(Kind.STORE_RESTORED, time=when))
         if not dry_run:
             progress = running.tell_progress(lambda: running.progress_of(work.copier))
             faults = await running.beside(work.copy(), progress)
         if not dry_run and not faults:
-            differs = work.target.differs
+
+            def differs(text: str) -> None:
+                work.target.differs(difference(Kind.STORE_DIFFERS, store=text))
+
             if snapshot is not None and not work.is_opening:
                 await brokers_store.load(snapshot, differs)
             await work.open(
@@ -350,7 +353,13 @@ async def restore(
             )
     plan, description = work.plan, work.plan.description
     is_cut = any(origin.after for origin in plan.origins.values())
-    return {
+    findings = [difference(Kind.FAULT, each.topic, fault=str(each)) for each in faults]
+    findings += work.findings
+    readers: dict[str, set[str]] = {}
+    for group in description.groups:
+        for each in group.offsets:
+            readers.setdefault(each.topic_id, set()).add(group.name)
+    summary = {
         "dry_run": dry_run,
         "time": iso(
             choice.time_ms if choice.time_ms is not None and is_cut else description.taken_ms
@@ -359,6 +368,7 @@ async def restore(
         "cluster_id": description.cluster_id,
         "topics": [
             _restored(work, _reached(work, topic) if faults else topic)
+            | {"groups": sorted(readers.get(topic.id, ()))}
             for topic in description.topics
         ],
         "groups": [group.name for group in description.groups],
@@ -371,7 +381,9 @@ async def restore(
         "notices": plan.notices,
         "differences": work.differences,
         "faults": _faults(faults),
+        "findings": [each.to_json() for each in findings],
     }
+    return summary, findings
 
 
 def _credentials(cluster: Target) -> tuple[str, str] | None:

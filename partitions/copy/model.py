@@ -161,12 +161,14 @@ class SourceTopic(Struct, frozen=True, kw_only=True):
         return self.inherited | self.settings
 
     @property
+    def is_compacted(self) -> bool:
+        """Return whether the topic's `cleanup.policy` includes compaction."""
+        return "compact" in self.effective.get("cleanup.policy", "")
+
+    @property
     def tombstones_ms(self) -> int | None:
         """Return the topic's `delete.retention.ms`, or None if it is not compacted."""
-        effective = self.effective
-        if "compact" not in effective.get("cleanup.policy", ""):
-            return None
-        return int(effective.get("delete.retention.ms", 0))
+        return int(self.effective.get("delete.retention.ms", 0)) if self.is_compacted else None
 
     def spans(self) -> Iterator[tuple[SourcePartition, OffsetSpan | None]]:
         """Yield each partition of the topic with its offset range, which is None if unknown."""

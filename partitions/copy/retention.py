@@ -12,12 +12,13 @@ from typing import Final
 from metadata.input.text import hint
 from metadata.settings import BrokerLayers, TopicConfig, topic_config, topic_definition
 from partitions.copy.cluster.settings import accepted
+from partitions.copy.findings import config_options
 from partitions.records import HEADER_BYTES, split_batches
 from partitions.storage import retention, rolling
 
 KEEP_EVERYTHING: Final = {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
 """The settings with which a topic neither compacts nor deletes."""
-KEEP_OPTIONS: Final = " ".join(f"--config {key}={value}" for key, value in KEEP_EVERYTHING.items())
+KEEP_OPTIONS: Final = config_options(KEEP_EVERYTHING)
 
 
 def config_of(settings: Mapping[str, str]) -> TopicConfig:

@@ -32,6 +32,7 @@ COLUMNS = {
     "offsets": "OFFSETS",
     "bytes": "BYTES",
 }
+ROWS_MAX = 10
 
 
 @click.command(
@@ -131,12 +132,13 @@ def restore(
     refused.
 
     Exits with 0 if everything that you asked for was restored unchanged, with 7 if something
-    differs from the original (each difference is named), and with 1 if the restore was refused or
-    records are missing.
+    differs from the original, and with 1 if the restore was refused or records are missing. The
+    text is a summary; --output json has every finding.
     """
     from cli.copying import backups, running
     from partitions.copy.backup.plan import RestoreSelection
     from partitions.copy.backup.restore import RestoreOptions
+    from partitions.copy.findings import summary
 
     choice = RestoreSelection(
         topics=_names(topics), time_ms=time_ms, all_records=all_records, skips_damage=skip_damaged
@@ -151,8 +153,15 @@ def restore(
         redelivers=redeliver,
     )
     work = partial(backups.restore, location, target, choice=choice, options=options, store=store)
-    done = running.run(partial(work, dry_run=dry_run))
-    _show(output, done)
+    done, findings = running.run(partial(work, dry_run=dry_run))
+    if output == "json":
+        emit_json(done)
+    else:
+        _show(done)
+    for line in summary(findings):
+        note(line)
+    if dry_run:
+        note("quorate: dry run: nothing was changed")
     if done["faults"]:
         raise Failed(
             "records are missing, so the topics still refuse producers",
@@ -193,18 +202,17 @@ def _settings(given: tuple[tuple[str, str], ...]) -> dict[str, str]:
     return settings
 
 
-def _show(output: str, done: Document) -> None:
-    if output == "json":
-        emit_json(done)
-    else:
-        emit_rows(output, done["topics"], COLUMNS)
-        echo()
-        rest = {key: done[key] for key in ("time", "rules", "quotas", "users", "store")}
-        added = {"schemas": done["schemas"]} if done["schemas"] else {}
-        emit_record(output, rest | {"groups": len(done["groups"])} | added)
-    for text in [*done["notices"], *[each["message"] for each in done["faults"]]]:
-        note(f"quorate: {text}")
-    for text in done["differences"]:
-        note(f"quorate: differs: {text}")
-    if done["dry_run"]:
-        note("quorate: dry run: nothing was changed")
+def _show(done: Document) -> None:
+    from partitions.copy.findings import NAMES_MAX, some_of
+
+    topics = done["topics"]
+    emit_rows("table", topics[:ROWS_MAX], COLUMNS)
+    if more := len(topics[ROWS_MAX:]):
+        echo(f"and {more} more topic(s), which --output json lists")
+    echo()
+    groups = str(len(done["groups"]))
+    if names := {name for t in topics if t["topic"] != t["source"] for name in t["groups"]}:
+        groups += f" (with offsets under the new topic names: {some_of(names, NAMES_MAX)})"
+    record = {"time": done["time"], "ACLs": done["rules"]}
+    record |= {key: done[key] for key in ("quotas", "users", "store")} | {"groups": groups}
+    emit_record("table", record | ({"schemas": done["schemas"]} if done["schemas"] else {}))

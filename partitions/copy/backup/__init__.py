@@ -24,6 +24,7 @@ Start reading at `layout`, then `repository`, `decisions`, `target` and `pruning
     restore   plan (decides what to read), source (reads it), restore (carries it out),
               holdings and cutting (a partition's records for a time), stored_copies (compares two),
               changes, older_copies and loss_warnings (what a restore may lack),
-              planned_groups (offsets), clients, expiry and own_credentials (checks)
+              planned_groups (offsets), saved_schemas (the registry at a time),
+              clients, expiry and own_credentials (checks)
     maintain  pruning, verification
 """

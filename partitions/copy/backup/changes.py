@@ -1,29 +1,43 @@
 """Reports what has changed between the recovery points before and after the time of a restore.
 
-A backup does not know when something changed between two points. So each report names both times.
+A backup does not know when something changed between two points. So each finding names both times.
 It is a difference if records may be missing, skipped or of the wrong topic, and otherwise a notice.
 Offsets that advance are no change.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
-from typing import Final, NamedTuple
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import Final
 
+from metadata.cluster.acls import AclPermission
 from metadata.input.dates import iso
-from metadata.input.text import hint, shell_word
 from metadata.settings import TOPIC_CONFIGS
-from partitions.copy.backup.layout import RecoveryPoint
-from partitions.copy.backup.loss_warnings import offsets_of, some_of, topic_options
-from partitions.copy.backup.plan import RestorePlan, RestoreSelection
+from partitions.copy import entries
+from partitions.copy.backup.loss_warnings import offsets_of
+from partitions.copy.backup.plan import Interval, RestorePlan, RestoreSelection
+from partitions.copy.backup.planned_groups import to_earliest
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.stored_copies import StoredCopy
+from partitions.copy.findings import (
+    Cure,
+    Finding,
+    Kind,
+    command,
+    config_options,
+    difference,
+    notice,
+    some_of,
+)
 from partitions.copy.model import (
+    AclBinding,
     ClusterDescription,
     CopiedGroup,
     CopiedOffset,
+    CopiedUser,
+    CopySubject,
     OffsetSpan,
+    SourcePartition,
     SourceTopic,
 )
 from partitions.copy.retention import KEEP_EVERYTHING, config_of
@@ -32,91 +46,37 @@ from partitions.storage.rolling import log_config
 _SHARE_RESET: Final = "share.auto.offset.reset"
 
 
-class Change(NamedTuple):
-    """Something that differs between two recovery points."""
-
-    what: str
-    effect: str
-    """What that means for the restore, and what the user can do."""
-    is_difference: bool = False
-
-
-@dataclass(frozen=True, kw_only=True)
-class Restored:
-    """What a restore makes of the two recovery points."""
-
-    topics: Mapping[str, SourceTopic]
-    """By id, with their new names and the restored offsets."""
-    groups: Mapping[str, CopiedGroup]
-    chosen: Collection[str] = ()
-    """The names and ids from `--topic`."""
-    overrides: Collection[str] = ()
-    """The names of the settings from `--config`."""
-    with_gaps: Collection[str] = ()
-    """The ids of the topics that became compacted, and lack offsets after the earlier point."""
-
-
 async def report_changes(
     repository: Repository, plan: RestorePlan, choice: RestoreSelection, overrides: Collection[str]
 ) -> None:
-    """Add a message to the plan for each change around its time that concerns what it restores."""
-    before = plan.point.description
-    for after, topics in plan.by_next_point(plan.description.topics):
-        restored = Restored(
-            topics=topics,
-            groups={group.name: group for group in plan.description.groups},
-            chosen=choice.topics,
-            overrides=overrides,
-            with_gaps=await _compacted_with_gaps(repository, plan, after, topics),
-        )
-        times = f"--time {iso(before.taken_ms)} and --time {iso(after.description.taken_ms)}"
-        for change in compare_points(before, after.description, restored):
-            said = plan.differences if change.is_difference else plan.notices
-            said.append(f"{change.what} between the recovery points {times}; {change.effect}")
+    """Add a finding to the plan for each change around its time that concerns what it restores.
+
+    `overrides` names the settings from `--config`. The caller runs `of_cluster`, which needs the
+    decrypted users.
+    """
+    groups = {group.name: group for group in plan.description.groups}
+    known = {group.name for group in plan.point.description.groups if group.offsets}
+    for interval in plan.intervals():
+        before, after = interval.before.description, interval.after.description
+        found = [
+            *await _compacted_with_gaps(repository, plan, interval),
+            *of_topics(before, after, interval.topics, {*choice.topics}, overrides),
+            *of_offsets(before, after, interval.topics, groups, known),
+        ]
+        plan.findings += between(before, after, found)
+    if plan.after:
+        before, after = plan.point.description, plan.after.description
+        queues = {origin.topic.name for origin in plan.origins.values()}
+        names = {*groups, *queues} if choice.topics else None
+        plan.findings += between(before, after, of_group_settings(before, after, groups, names))
 
 
-async def _compacted_with_gaps(
-    repository: Repository,
-    plan: RestorePlan,
-    after: RecoveryPoint,
-    topics: Mapping[str, SourceTopic],
-) -> set[str]:
-    found = set()
-    for later in after.description.topics:
-        topic = topics.get(later.id)
-        if topic and topic.tombstones_ms is None and later.tombstones_ms is not None:
-            saved = {at: span.end for at, span in plan.origins[topic.id].topic.spans() if span}
-            for at, span in topic.spans():
-                stored = StoredCopy(repository, plan.segments[at])
-                if span and await stored.has_gaps(OffsetSpan(saved.get(at, span.start), span.end)):
-                    found.add(topic.id)
-                    break
-    return found
-
-
-def compare_points(
-    before: ClusterDescription, after: ClusterDescription, restored: Restored
-) -> Iterator[Change]:
-    """Yield the changes of topic ids, partitions, settings and groups that concern a restore."""
-    earlier = {topic.id: topic for topic in before.topics}
-    later = {topic.name: topic for topic in after.topics}
-    for topic in restored.topics.values():
-        if old := earlier.get(topic.id):
-            yield from _of_topic(old, later.get(old.name), restored)
-        elif not offsets_of(topic):
-            yield Change(f"topic {topic.name} appeared", "it is restored without records")
-    shared = restored.topics.keys() & {topic.id for topic in after.topics}
-    old_groups = {group.name: group for group in before.groups}
-    new_groups = {group.name: group for group in after.groups}
-    names = {topic.name for topic in after.topics if topic.id in shared}
-    for name in sorted(old_groups.keys() | new_groups.keys()):
-        old_group = old_groups.get(name, CopiedGroup(name))
-        new_group = new_groups.get(name, CopiedGroup(name))
-        yield from _of_offsets(old_group, new_group, shared, restored)
-        if not restored.chosen or name in restored.groups or name in names:
-            yield from _of_group_settings(old_group, new_group, restored)
-    if not restored.chosen and (changed := _changed(before.settings, after.settings)):
-        yield Change(f"the cluster changed {some_of(changed)}", "the earlier values are restored")
+def between(
+    before: ClusterDescription, after: ClusterDescription, found: Iterable[Finding]
+) -> list[Finding]:
+    """Add the times of two recovery points to the findings of their comparison."""
+    times = {"earlier": iso(before.taken_ms), "later": iso(after.taken_ms)}
+    return [each._replace(facts={**each.facts, **times}) for each in found]
 
 
 def _changed(old: Mapping[str, str], new: Mapping[str, str]) -> dict[str, str]:
@@ -128,59 +88,104 @@ def _changed(old: Mapping[str, str], new: Mapping[str, str]) -> dict[str, str]:
     }
 
 
+# --- the cluster
+
+
+def of_cluster(before: ClusterDescription, after: ClusterDescription) -> Iterator[Finding]:
+    """Compare the cluster's settings, ACLs, quotas and users, as far as both points saw them."""
+    unseen = {*before.unseen, *after.unseen}
+    if CopySubject.SETTING not in unseen and (changed := _changed(before.settings, after.settings)):
+        yield notice(Kind.SETTINGS_CHANGED, "the cluster", changes=some_of(changed.values()))
+    earlier, later = entries.of_description(before), entries.of_description(after)
+    for subject in (CopySubject.ACL, CopySubject.QUOTA, CopySubject.USER):
+        old, new = earlier[subject], later[subject]
+        for key in sorted(old.keys() | new.keys()) if subject not in unseen else ():
+            if old.get(key) == new.get(key):
+                continue
+            name, _, thing = old.get(key) or new[key]
+            change = "removed" if key not in new else "changed" if key in old else "added"
+            kind = Kind.ENTRY_CHANGED
+            if isinstance(thing, AclBinding):
+                allows = thing.permission == AclPermission.ALLOW
+                kind = Kind.ACL_REVOKED if allows == (key in old) else kind
+            elif isinstance(thing, CopiedUser) and key in old:
+                kind = Kind.USER_REVOKED
+            yield notice(kind, name, change=change)
+
+
 # --- topics
 
 
-def _of_topic(old: SourceTopic, new: SourceTopic | None, restored: Restored) -> Iterator[Change]:
-    if new and new.id == old.id:
-        count = len(restored.topics[old.id].partitions)
-        if count < len(new.partitions):
-            yield Change(
-                f"topic {old.name} grew to {len(new.partitions)} partitions",
-                f"it is restored with {count}, because the others have no records of that time",
-            )
-        yield from _of_topic_settings(old, new, restored)
-    elif new and old.id not in restored.chosen:
-        # Timestamps cannot decide this: a topic is often recreated to be filled with old events.
-        yield Change(
-            f"topic {old.name} was deleted and created again",
-            f"the deleted one is restored, and {topic_options(new.id)} restores its successor",
-            is_difference=True,
-        )
-    else:
-        yield Change(f"topic {old.name} was deleted", "it is restored as of the earlier one")
+async def _compacted_with_gaps(
+    repository: Repository, plan: RestorePlan, interval: Interval
+) -> list[Finding]:
+    found = []
+    for later in interval.after.description.topics:
+        topic = interval.topics.get(later.id)
+        if topic and later.is_compacted and not topic.is_compacted:
+            saved = {at: span.end for at, span in plan.origins[topic.id].topic.spans() if span}
+            for at, span in topic.spans():
+                stored = StoredCopy(repository, plan.segments[at])
+                if span and await stored.has_gaps(OffsetSpan(saved.get(at, span.start), span.end)):
+                    found.append(difference(Kind.COMPACTED_UNSEEN, later.name))
+                    break
+    return found
 
 
-def _of_topic_settings(old: SourceTopic, new: SourceTopic, restored: Restored) -> Iterator[Change]:
-    topic = restored.topics[old.id]
-    if old.id in restored.with_gaps:
-        yield Change(
-            f"topic {old.name} became compacted",
-            "records after the earlier one may have been removed before the backup saw them",
-            is_difference=True,
-        )
+def of_topics(
+    before: ClusterDescription,
+    after: ClusterDescription,
+    restored: Mapping[str, SourceTopic],
+    chosen: Collection[str],
+    overrides: Collection[str],
+) -> Iterator[Finding]:
+    """Compare the ids, partitions and settings of the `restored` topics, which are by id.
+
+    `chosen` has the names and ids from `--topic`.
+    """
+    earlier = {topic.id: topic for topic in before.topics}
+    later = {topic.name: topic for topic in after.topics}
+    for topic in restored.values():
+        # Only the schemas of the registry's topic are restored, and not its settings.
+        is_registry = topic.name == before.registry
+        if (old := earlier.get(topic.id)) is None:
+            if not offsets_of(topic) and not is_registry:
+                yield notice(Kind.TOPIC_APPEARED, topic.name)
+        elif (new := later.get(old.name)) and new.id == old.id:
+            if not is_registry:
+                yield from _of_topic(old, new, topic, overrides)
+        elif new and old.id not in chosen:
+            # Timestamps cannot decide: a topic is often recreated to be filled with old events.
+            yield difference(Kind.RECREATED, old.name, ("--topic", new.id))
+        else:
+            yield notice(Kind.TOPIC_DELETED, old.name)
+
+
+def _of_topic(
+    old: SourceTopic, new: SourceTopic, topic: SourceTopic, overrides: Collection[str]
+) -> Iterator[Finding]:
+    if (count := len(topic.partitions)) < len(new.partitions):
+        yield notice(Kind.TOPIC_GREW, old.name, count=len(new.partitions), restored=count)
     # An upgrade of the source adds and removes inherited settings.
     known = {*old.settings, *new.settings, *(old.inherited.keys() & new.inherited.keys())}
     changed = {
         key: text
         for key, text in _changed(old.effective, new.effective).items()
-        if key in known and key not in restored.overrides
+        if key in known and key not in overrides
         if key not in TOPIC_CONFIGS or TOPIC_CONFIGS[key].copied
     }
-    if not changed:
-        return
-    what = f"topic {old.name} changed {', '.join(changed.values())}"
     later = {key: value for key, value in new.effective.items() if key in changed}
+    factors = [{"the replication factor": str(each.replication_factor)} for each in (old, new)]
+    if not (changes := ", ".join((changed | _changed(*factors)).values())):
+        return
     keeping = _keeping_as_much(topic.effective, topic.effective | later)
     if keeping and offsets_of(topic):
-        options = " ".join(f"--config {shell_word(f'{k}={v}')}" for k, v in keeping.items())
-        command = hint("quorate topic alter", topic.name, options=options)
-        effect = f"the earlier settings delete records sooner; to keep them: {command}"
         # Compaction ends retention too, but a restore to before that switch is the usual cure.
-        became_compacted = old.tombstones_ms is None and new.tombstones_ms is not None
-        yield Change(what, effect, is_difference=not became_compacted)
+        report = notice if new.is_compacted and not old.is_compacted else difference
+        cure = command("topic alter", topic.name, *config_options(keeping))
+        yield report(Kind.DELETES_SOONER, old.name, cure, changes=changes)
     else:
-        yield Change(what, "the earlier settings are restored")
+        yield notice(Kind.SETTINGS_CHANGED, f"topic {old.name}", changes=changes)
 
 
 def _keeping_as_much(earlier: Mapping[str, str], later: Mapping[str, str]) -> dict[str, str]:
@@ -202,60 +207,95 @@ def _keeping_as_much(earlier: Mapping[str, str], later: Mapping[str, str]) -> di
 # --- groups
 
 
-def _offsets_in(group: CopiedGroup, ids: Collection[str]) -> dict[tuple[str, int], CopiedOffset]:
-    return {(each.topic_id, each.partition): each for each in group.offsets if each.topic_id in ids}
+def _paired(
+    before: ClusterDescription, after: ClusterDescription, restored: Mapping[str, CopiedGroup]
+) -> Iterator[tuple[CopiedGroup, CopiedGroup, CopiedGroup]]:
+    """Yield each group of either point as it was before, as it was after, and as it is restored."""
+    earlier = {group.name: group for group in before.groups}
+    later = {group.name: group for group in after.groups}
+    for name in sorted(earlier.keys() | later.keys()):
+        absent = CopiedGroup(name)
+        yield earlier.get(name, absent), later.get(name, absent), restored.get(name, absent)
 
 
-def _of_offsets(
-    old: CopiedGroup, new: CopiedGroup, ids: Collection[str], restored: Restored
-) -> Iterator[Change]:
-    """Compare a group's offsets in the topics with these ids, which both points have."""
-    group = restored.groups.get(old.name, CopiedGroup(old.name))
-    given = _offsets_in(group, ids)
-    later = _offsets_in(new, ids)
-    has_other_type = bool(old.offsets) and old.is_share != new.is_share
-    starts_early = new.is_share and group.settings.get(_SHARE_RESET) == "earliest"
-    may_skip: dict[tuple[str, str], bool] = {}
-    for (topic_id, number), each in later.items():
-        topic = restored.topics[topic_id]
-        span = topic.partitions[number] if number < len(topic.partitions) else None
-        if span is None or span.start == span.end:
+def _offsets_in(group: CopiedGroup, ids: Collection[str]) -> dict[SourcePartition, CopiedOffset]:
+    return {SourcePartition(e.topic_id, e.partition): e for e in group.offsets if e.topic_id in ids}
+
+
+def of_offsets(
+    before: ClusterDescription,
+    after: ClusterDescription,
+    topics: Mapping[str, SourceTopic],
+    groups: Mapping[str, CopiedGroup],
+    known: Collection[str] = (),
+) -> Iterator[Finding]:
+    """Compare the offsets of groups in the restored `topics`. `groups` are the restored ones.
+
+    The `known` groups are not new, even if `before` is so old that it lacks them.
+    """
+    ids = topics.keys() & {topic.id for topic in after.topics}
+    filled = {at for id in ids for at, span in topics[id].spans() if span and span.start < span.end}
+    starts = {at: span.start for id in ids for at, span in topics[id].spans() if span}
+    # A group that reads only what the earlier point could not see looks like a new one there.
+    hidden = {*before.left_out, *before.unreadable}
+    unseen = {topic.id for topic in after.topics if before.denied or topic.name in hidden}
+    for old, new, group in _paired(before, after, groups):
+        given, later = _offsets_in(group, ids), _offsets_in(new, ids)
+        read = {at: each for at, each in later.items() if at in filled}
+        if read and old.offsets and old.is_share != new.is_share:
+            again = _share_reset(old.name) if new.is_share else to_earliest(old.name, read, topics)
+            delete = command("group delete", old.name)
+            yield difference(Kind.GROUP_CHANGED_TYPE, old.name, delete, again)
             continue
-        own = given.get((topic_id, number))
-        if has_other_type:
-            may_skip[topic.name, "changed its type"] = True
-        elif own is None:
-            if not starts_early:
-                may_skip[topic.name, "got its first offsets"] = True
-        elif max(each.offset, span.start) < own.offset:
+        starts_early = new.is_share and group.settings.get(_SHARE_RESET) == "earliest"
+        if not starts_early and (first := read.keys() - given.keys()):
+            # Tools and short-lived consumers make new groups all day.
+            may_be_old = old.offsets or old.name in known or _offsets_in(new, unseen)
+            # For a group that does not exist, `reset-offsets` would create a consumer group.
+            is_absent = new.is_share and not group.offsets
+            cure = _share_reset(old.name) if is_absent else to_earliest(old.name, first, topics)
+            report = difference if may_be_old or new.is_share else notice
+            yield report(Kind.GROUP_STARTED, old.name, cure, topics=_names(first, topics))
+        if back := [
+            at
+            for at, each in read.items()
+            if at in given and max(each.offset, starts[at]) < given[at].offset
+        ]:
             # Kafka's start offset of a queue can trail what is done, and then seems to go back.
-            key = topic.name, "went back"
-            may_skip[key] = may_skip.get(key) or each.offset + each.done < own.offset
-    for (name, what), is_difference in may_skip.items():
-        options = f"--topic {shell_word(name)} --to-earliest"
-        command = hint("quorate group reset-offsets", old.name, options=options)
-        yield Change(
-            f"group {old.name} {what} in {name}",
-            f"it may skip records, unless you set its offsets, for example with {command}",
-            is_difference,
-        )
-    if gone := {restored.topics[id].name for id, _ in _offsets_in(old, ids).keys() - later.keys()}:
-        yield Change(
-            f"group {old.name} lost its offsets in {some_of(gone)}", "the earlier ones are restored"
-        )
+            certain = [at for at in back if read[at].offset + read[at].done < given[at].offset]
+            report, back = (difference, certain) if certain else (notice, back)
+            cure = to_earliest(old.name, back, topics)
+            yield report(Kind.GROUP_WENT_BACK, old.name, cure, topics=_names(back, topics))
+        if not after.denied and (gone := _offsets_in(old, ids).keys() - later.keys()):
+            yield notice(Kind.OFFSETS_DELETED, old.name, topics=_names(gone, topics))
 
 
-def _of_group_settings(old: CopiedGroup, new: CopiedGroup, restored: Restored) -> Iterator[Change]:
-    if not (changed := _changed(old.settings, new.settings)):
+def _names(partitions: Iterable[SourcePartition], topics: Mapping[str, SourceTopic]) -> str:
+    return some_of({topics[at.topic_id].name for at in partitions}, 3)
+
+
+def _share_reset(group: str, value: str = "earliest") -> Cure:
+    return command("config set", f"{_SHARE_RESET}={value}", "--group", group)
+
+
+def of_group_settings(
+    before: ClusterDescription,
+    after: ClusterDescription,
+    groups: Mapping[str, CopiedGroup],
+    names: Collection[str] | None = None,
+) -> Iterator[Finding]:
+    """Compare the settings of the groups with these `names`, or of all."""
+    if CopySubject.GROUP_SETTING in (*before.unseen, *after.unseen):
         return
-    group = restored.groups.get(old.name, old)
-    what = f"group {old.name} changed {', '.join(changed.values())}"
-    reset = new.settings.get(_SHARE_RESET, "latest")
-    if group.settings == new.settings:
-        yield Change(f"group {old.name} appeared", "it is restored with its later settings")
-    elif _SHARE_RESET in changed and reset != "latest" and not group.offsets:
-        options = f"--group {shell_word(old.name)}"
-        command = hint("quorate config set", f"{_SHARE_RESET}={reset}", options=options)
-        yield Change(what, f"it may skip records, unless you run {command}", is_difference=True)
-    else:
-        yield Change(what, "the earlier settings are restored")
+    for old, new, group in _paired(before, after, groups):
+        changed = _changed(old.settings, new.settings)
+        if not changed or (names is not None and old.name not in names):
+            continue
+        changes, reset = ", ".join(changed.values()), new.settings.get(_SHARE_RESET, "latest")
+        if old.name in groups and group.settings == new.settings:
+            yield notice(Kind.GROUP_APPEARED, old.name)
+        elif _SHARE_RESET in changed and reset != "latest" and not group.offsets:
+            cure = _share_reset(old.name, reset)
+            yield difference(Kind.GROUP_STARTS_LATE, old.name, cure, changes=changes)
+        else:
+            yield notice(Kind.SETTINGS_CHANGED, f"group {old.name}", changes=changes)

@@ -3,17 +3,20 @@ topics."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 
 from msgspec.structs import replace
 
+from metadata.settings.consistency import DEAD_LETTERS
+from metadata.settings.delays import DELAY_TARGET
 from partitions.client import Client, ClientError, TopicPartition, results
 from partitions.client.groups import descriptions
-from partitions.copy.backup.loss_warnings import some_of
+from partitions.copy.backup.loss_warnings import offsets_of
 from partitions.copy.backup.plan import RestorePlan
 from partitions.copy.cluster import copy_states, delay_topics, describing
 from partitions.copy.cluster.groups import positions_of
-from partitions.copy.model import CopiedGroup, CopyRefused, SourceTopic, pages
+from partitions.copy.findings import Finding, Kind, notice, some_of
+from partitions.copy.model import CopiedGroup, CopyRefused, pages
 from partitions.errors import ErrorCode
 
 Matching = Callable[[str, Collection[str]], Collection[str]]
@@ -53,10 +56,7 @@ async def groups_to_restore(
                 obstacles.setdefault(group.name, set()).add(topic.name)
             elif is_renamed:
                 unused.add(topic.id)
-                plan.notices.append(
-                    f"group {group.name} gets no offsets in {topic.name}, because it has members, "
-                    "which read other topics"
-                )
+                plan.findings.append(notice(Kind.GROUP_ACTIVE, group.name, topic=topic.name))
         groups.append(
             replace(group, offsets=[e for e in group.offsets if e.topic_id not in unused])
         )
@@ -104,19 +104,27 @@ def _would_read(
     )
 
 
-def delay_topics_left_unbound(
-    topics: list[SourceTopic], present: Mapping[str, describing.Entries]
-) -> list[str]:
-    """Return a warning for each existing delay topic whose target has the name of one of the
-    restored `topics`.
+def broken_links(plan: RestorePlan, present: Mapping[str, describing.Entries]) -> Iterator[Finding]:
+    """Report the delay topics and dead-letter topics that the restored topics have to do without.
 
-    A delay topic holds records until they are due, and then delivers them to a target topic, which
-    it identifies by topic id. A restored topic has a new id, so it receives nothing.
+    An existing delay topic identifies its target by topic id. A restored topic has a new id, so it
+    receives nothing.
     """
-    names = {topic.name for topic in topics}
-    return [
-        delay_topics.unbound_text(name, target, "its target was deleted, and is a new topic now")
-        for name, entries in sorted(present.items())
-        if (target := describing.delay_target(entries)) in names and name not in names
-        if not copy_states.text_in(entries)
-    ]
+    names = {topic.name for topic in plan.description.topics}
+    for name, entries in sorted(present.items()):
+        target = describing.delay_target(entries)
+        if target in names and name not in names and not copy_states.text_in(entries):
+            why = "its target was deleted, and is a new topic now"
+            yield delay_topics.unbound(name, target, why)
+    new_names = {plan.origins[t.id].topic.name: t.name for t in plan.description.topics}
+    for delay in plan.point.description.topics:
+        new = new_names.get(delay.delay_target)
+        if new and delay.is_bound and offsets_of(delay) and delay.id not in plan.origins:
+            if new != delay.delay_target or delay.name not in present:
+                topic = delay.name if new == delay.delay_target else f"{delay.name}=delay.{new}"
+                cure = "--topic", topic, "--config", f"{DELAY_TARGET}={new}"
+                yield notice(Kind.DELAY_NOT_RESTORED, delay.name, cure, target=new)
+    for group in plan.description.groups:
+        dead = group.settings.get(DEAD_LETTERS)
+        if dead and dead not in names and dead not in present:
+            yield notice(Kind.NO_DEAD_LETTERS, group.name, ("--topic", dead), topic=dead)

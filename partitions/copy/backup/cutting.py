@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from enum import Enum, auto
+from typing import NamedTuple
 
 from partitions.copy.backup import layout
 from partitions.copy.backup.holdings import Holding
@@ -37,6 +39,40 @@ async def cut(
     return max(span.start, span.end), None
 
 
+class NewCopy(NamedTuple):
+    """What is known about a partition's new copy, compared with the old one."""
+
+    is_same_log: bool
+    """It can be read up to the time, and continues the old one's records."""
+    adds_nothing: bool = False
+    """It shows that nothing was written between the old one's end and the time."""
+    may_be_damaged: bool = False
+    starts_later: bool = False
+    has_lost: bool | None = None
+    """It lacks records of the old one. That takes reading both, so it is None until it matters."""
+
+
+class Verdict(Enum):
+    """The choice between the old and the new copy of a partition."""
+
+    OLD_IS_ENOUGH = auto()
+    OLD_ENDS_EARLY = auto()
+    """The old one is restored, and the records that only the new one has are reported."""
+    NEW_REPLACES_OLD = auto()
+    COMPARE_RECORDS = auto()
+
+
+def choose(new: NewCopy) -> Verdict:
+    """Decide between two copies. They are never merged, because a tombstone may be in neither."""
+    if not new.is_same_log:
+        return Verdict.OLD_ENDS_EARLY
+    if new.adds_nothing:
+        return Verdict.OLD_IS_ENOUGH
+    if new.may_be_damaged or new.starts_later or new.has_lost:
+        return Verdict.OLD_ENDS_EARLY
+    return Verdict.COMPARE_RECORDS if new.has_lost is None else Verdict.NEW_REPLACES_OLD
+
+
 async def best_copy(
     repository: Repository,
     partition: SourcePartition,
@@ -48,9 +84,7 @@ async def best_copy(
 ) -> Holding:
     """Return the holding to restore, of a partition that may have been copied anew after the time.
 
-    Copies are never merged. The old one is enough if nothing was written between its end and the
-    time. The new one takes its place if it has lost nothing: no record, or no key if the topic was
-    always compacted (`is_table`). Otherwise the old one keeps its obstacle, which is reported.
+    In a topic that was always compacted (`is_table`), a new copy only needs a value for each key.
     """
 
     async def stored(holding: Holding) -> StoredCopy:
@@ -60,27 +94,32 @@ async def best_copy(
 
     while fresh := held.successor:
         if held.fault or fresh.is_truncated or not fresh.start <= held.end <= fresh.end:
-            break
-        old = await stored(held)
-        new = await stored(fresh)
+            break  # The new copy does not go on where the old one ends.
+        old, new = await stored(held), await stored(fresh)
         saved = OffsetSpan(held.start, held.end)
         uncertain = OffsetSpan(min(max(fresh.start, fresh.source_end_min), fresh.end), fresh.end)
         end, damage = await cut(repository, new.segments, uncertain, time_ms)
-        if damage or gaps(new.segments, fresh.start, end) or await old.contradicts(new, saved):
-            break
-        is_enough = end <= held.end
-        if held.is_held_back and not is_enough:
-            # An aborted transaction takes offsets, but leaves no records.
-            is_enough = await new.is_empty(OffsetSpan(held.end, end))
-        if is_enough and (end < fresh.end or not fresh.is_partial):
-            return replace(held, source_end_max=held.end, obstacle="", successor=None)
-        if skips_damage:
-            break  # The damage may be in the new copy.
-        if is_table:
-            has_lost = await old.has_more_keys_than(new, saved, end)
-        else:
-            has_lost = await old.has_more_than(new, saved)
-        if has_lost or fresh.start > held.start:
-            break
+        is_whole = not damage and not gaps(new.segments, fresh.start, end)
+        # An aborted transaction takes offsets, but leaves no records.
+        has_no_more = end <= held.end or (
+            held.is_held_back and await new.is_empty(OffsetSpan(held.end, end))
+        )
+        facts = NewCopy(
+            is_same_log=is_whole and not await old.contradicts(new, saved),
+            adds_nothing=has_no_more and (end < fresh.end or not fresh.is_partial),
+            may_be_damaged=skips_damage,
+            starts_later=fresh.start > held.start,
+        )
+        if choose(facts) is Verdict.COMPARE_RECORDS and is_table:
+            facts = facts._replace(has_lost=await old.has_more_keys_than(new, saved, end))
+        elif choose(facts) is Verdict.COMPARE_RECORDS:
+            facts = facts._replace(has_lost=await old.has_more_than(new, saved))
+        if (verdict := choose(facts)) is not Verdict.NEW_REPLACES_OLD:
+            return as_complete(held) if verdict is Verdict.OLD_IS_ENOUGH else held
         held = fresh
     return held
+
+
+def as_complete(held: Holding) -> Holding:
+    """Return the holding without its obstacle, because nothing is missing behind that."""
+    return replace(held, source_end_max=held.end, obstacle="", successor=None)

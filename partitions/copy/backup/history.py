@@ -116,7 +116,7 @@ async def last_uncompacted(
 
     def visit(index: int, point: RecoveryPoint) -> dict[str, bool]:
         topics = point.description.topics
-        state = {t.id: t.tombstones_ms is None for t in topics if t.id in positions}
+        state = {t.id: not t.is_compacted for t in topics if t.id in positions}
         for topic_id, is_uncompacted in state.items():
             if is_uncompacted and last.get(topic_id, -1) < index <= positions[topic_id]:
                 last[topic_id] = index

@@ -8,8 +8,7 @@ because somebody requested it.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from typing import NamedTuple
+from collections.abc import Iterator
 
 from metadata.input.dates import iso
 from partitions.copy.backup import history, layout, points
@@ -17,26 +16,9 @@ from partitions.copy.backup.layout import RecoveryPoint, Setback
 from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.repository import Repository
 from partitions.copy.comparison import is_purge
+from partitions.copy.findings import Finding, Kind, difference, notice
 from partitions.copy.model import CopiedOffset, SourceTopic
 from partitions.copy.retention import retention_ms
-
-
-class Sign(NamedTuple):
-    """A warning, shown before a restore, that the chosen recovery point lacks data which an earlier
-    point has. Its text names the command-line options that restore the earlier state."""
-
-    text: str
-    is_grave: bool
-    """Whether the loss is serious enough to refuse a restore that would bring back no records at
-    all."""
-    is_trim: bool = False
-
-    @property
-    def is_difference(self) -> bool:
-        """Return whether this warning about lost data is serious enough for the restore to be
-        reported as inexact. Otherwise it is only informational, as it always is for records removed
-        with DeleteRecords."""
-        return self.is_grave and not self.is_trim
 
 
 def offsets_of(topic: SourceTopic) -> int:
@@ -73,34 +55,21 @@ class Accidents:
             self._last_read = {key: found if isinstance(found, RecoveryPoint) else None}
         return self._last_read[key]
 
-    async def of_cluster(self) -> list[Sign]:
+    async def of_cluster(self) -> list[Finding]:
         """Return warnings about topics that earlier recovery points contain, but the point to
         restore does not. A restore of the whole cluster would not bring these topics back."""
-        description, signs = self._point.description, []
+        description, found = self._point.description, list[Finding]()
         own = [topic for topic in description.topics if topic.name != description.registry]
         present = {topic.name for topic in description.topics}
-        others = [each for each in self._deleted if not each.is_kept]
-        kept = {each.name: each.last_point for each in self._deleted if each.is_kept}
-        if kept:
-            text = (
-                "the newest recovery point lacks topics that `create --topic` has left out: "
-                f"{some_of(kept)}; --topic NAME brings one back, and --time "
-                f"{iso(layout.time_of(min(kept.values())))} the state before they were left out"
-            )
-            signs.append(Sign(text, is_grave=True))
-        for is_left_out, why in (True, "left out of the backup since"), (False, "deleted"):
-            if names := {d.name for d in others if d.is_left_out == is_left_out} - {
-                *present,
-                *kept,
-            }:
-                text = (
-                    f"not restored, because {why}: {some_of(names)}; --topic NAME brings one back"
-                )
-                signs.append(Sign(text, is_grave=False))
-        if not own and (keys := [each.last_point for each in others if each.is_left_out]):
-            when = iso(layout.time_of(max(keys)))
-            text = f"the newest recovery point leaves out all topics: --time {when} restores them"
-            signs.append(Sign(text, is_grave=True))
+        known = {*present, *description.left_out}
+        for name, each in sorted({each.name: each for each in self._deleted}.items()):
+            if name not in known:
+                why = "left out of the backup since" if each.is_left_out else "deleted"
+                found.append(notice(Kind.GONE, name, ("--topic", name), why=why))
+        excluded = [e.last_point for e in self._deleted if e.is_left_out and not e.is_kept]
+        if excluded and not own:
+            cure = "--time", iso(layout.time_of(max(excluded)))
+            found.append(difference(Kind.ALL_LEFT_OUT, "", cure))
         # Has the cluster lost all its topics at once? That is so if a point from before a deletion
         # shares no topic with the present one.
         for key in sorted({each.last_point for each in self._deleted if not each.is_left_out}):
@@ -111,44 +80,42 @@ class Accidents:
                 break
             had = [t for t in before.description.topics if t.name != before.description.registry]
             if lost := sum(map(offsets_of, had)):
-                when = iso(before.description.taken_ms)
-                text = f"the cluster has lost all its topics: --time {when} restores them"
                 is_back = present.issuperset([topic.name for topic in had])
-                signs.append(Sign(text, not is_back or sum(map(offsets_of, own)) < lost))
-        return signs
+                report = notice if is_back and sum(map(offsets_of, own)) >= lost else difference
+                found.append(
+                    report(Kind.ALL_LOST, "", ("--time", iso(before.description.taken_ms)))
+                )
+        return found
 
-    async def of_topics(self, ids: set[str], *, all_records: bool) -> list[Sign]:
+    async def of_topics(self, ids: set[str], *, all_records: bool) -> list[Finding]:
         """Return a warning for each topic with one of these ids that was recreated, emptied or
         truncated."""
-        point, signs = self._point, list[Sign]()
+        point, found = self._point, list[Finding]()
         by_id = {topic.id: topic for topic in point.description.topics if topic.id in ids}
         by_name = {topic.name: topic for topic in by_id.values()}
         for gone in self._deleted:
             if gone.name in by_name and (before := await self._earlier(gone.last_point)):
-                signs += _made_anew(by_name[gone.name], gone.id, before)
+                found += _made_anew(by_name[gone.name], gone.id, before)
         setbacks = point.setbacks
         if point.version == 1 and (before := await self._earlier(self._previous_key)):
             setbacks = points.setbacks(before, self._previous_key, point)
         for setback in sorted(setbacks, key=lambda each: each.last_point):
             if setback.topic_id in by_id and (setback.is_truncation or not all_records):
-                signs += await self._of_setback(by_id[setback.topic_id], setback)
-        return signs
+                found += await self._of_setback(by_id[setback.topic_id], setback)
+        return found
 
-    async def _of_setback(self, topic: SourceTopic, setback: Setback) -> list[Sign]:
+    async def _of_setback(self, topic: SourceTopic, setback: Setback) -> list[Finding]:
         if (before := await self._earlier(setback.last_point)) is None:
             return []
-        when = iso(before.description.taken_ms)
-        text = f"after {when}, and has lost {setback.offsets} offsets: --time {when}"
-        is_grave = offsets_of(topic) < setback.offsets
+        when, lost = iso(before.description.taken_ms), setback.offsets
         if setback.is_truncation:
-            return [Sign(f"{topic.name} was truncated {text} restores them", is_grave)]
+            report = difference if offsets_of(topic) < lost else notice
+            return [report(Kind.TRUNCATED, topic.name, ("--time", when), time=when, offsets=lost)]
         if await self._has_expired(topic, before):
             return []
-        text = f"was emptied {text}"
-        if self._is_purged(topic):
-            text = f"was purged of {setback.offsets} consumed offsets after {when}: --time {when}"
-            is_grave = False
-        return [Sign(f"{topic.name} {text} or --all-records restores them", is_grave, is_trim=True)]
+        kind = Kind.PURGED if self._is_purged(topic) else Kind.EMPTIED
+        cures = ("--time", when), ("--all-records",)
+        return [notice(kind, topic.name, *cures, time=when, offsets=lost)]
 
     async def _has_expired(self, topic: SourceTopic, before: RecoveryPoint) -> bool:
         """Return whether ordinary retention explains why a topic has lost the records that it had
@@ -200,24 +167,11 @@ class Accidents:
         )
 
 
-def _made_anew(topic: SourceTopic, former_id: str, before: RecoveryPoint) -> Iterator[Sign]:
+def _made_anew(topic: SourceTopic, former_id: str, before: RecoveryPoint) -> Iterator[Finding]:
     if lost := sum(
         [offsets_of(each) for each in before.description.topics if each.id == former_id]
     ):
         when = iso(before.description.taken_ms)
-        text = (
-            f"{topic.name} was deleted after {when} with {lost} offsets, and made anew: "
-            f"--time {when} or --topic {former_id}=NEW restores the former one"
-        )
-        yield Sign(text, offsets_of(topic) < lost)
-
-
-def topic_options(topic: str, options: str = "") -> str:
-    """Format advice for restoring one topic. Without `--topic`, options would affect all others."""
-    return f"`--topic {topic} {options}`" if options else f"`--topic {topic}`"
-
-
-def some_of(names: Collection[str], count_max: int = 10) -> str:
-    """Join the first `count_max` names in sorted order for a message, and count the rest."""
-    more = f" and {len(names) - count_max} more" if len(names) > count_max else ""
-    return ", ".join(sorted(names)[:count_max]) + more
+        report = difference if offsets_of(topic) < lost else notice
+        cures = ("--time", when), ("--topic", f"{former_id}={topic.name}-former")
+        yield report(Kind.MADE_ANEW, topic.name, *cures, time=when, offsets=lost)

@@ -12,11 +12,11 @@ from typing import NamedTuple
 from metadata.input.dates import iso
 from partitions.copy.backup import history, layout
 from partitions.copy.backup.layout import RecoveryPoint
-from partitions.copy.backup.loss_warnings import topic_options
 from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.plan import RestorePlan
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.stored_copies import StoredCopy
+from partitions.copy.findings import Kind, difference, notice
 from partitions.copy.model import OffsetSpan, SourcePartition, SourceTopic
 from partitions.copy.retention import KEEP_OPTIONS
 
@@ -32,7 +32,7 @@ class _OlderCopy(NamedTuple):
 async def report_older_copies(
     repository: Repository, keys: PackedList[str], plan: RestorePlan
 ) -> None:
-    """Add a message to the plan for each topic of which an older copy has more records."""
+    """Add a finding to the plan for each topic of which an older copy has more records."""
     topics = [
         topic
         for topic in plan.description.topics
@@ -46,16 +46,15 @@ async def report_older_copies(
             if span and at in older
         )
         name = plan.origins[topic.id].topic.name
-        for time_ms, is_grave in sorted({each for own in found for each in own}):
-            options = f"--time {iso(time_ms)} --all-records"
-            # `--all-records` only turns compaction off where a point shows the topic without it.
-            advice = topic_options(name, options if is_grave else f"{options} {KEEP_OPTIONS}")
-            which = "its copy from before it was compacted" if is_grave else "an older copy"
-            said = plan.differences if is_grave else plan.notices
-            said.append(
-                f"topic {name}: {which} has records that this restore lacks: restore it "
-                f"separately with {advice}"
-            )
+        for time_ms, was_uncompacted in sorted({each for own in found for each in own}):
+            cure = plan.options_for(topic.id, "--time", iso(time_ms), "--all-records")
+            if was_uncompacted:
+                copy = "its copy from before it was compacted"
+                plan.findings.append(difference(Kind.OLDER_COPY, name, cure, copy=copy))
+            else:
+                # `--all-records` only turns compaction off if a point has the topic without it.
+                cure += KEEP_OPTIONS
+                plan.findings.append(notice(Kind.OLDER_COPY, name, cure, copy="an older copy"))
 
 
 def _has_other_copies(plan: RestorePlan, topic: SourceTopic) -> bool:
@@ -74,7 +73,7 @@ async def _older_copies(
         for topic, at, copy, span in point.partitions():
             if topic.id not in ids or index > plan.origins[topic.id].position:
                 continue
-            is_uncompacted = topic.tombstones_ms is None
+            is_uncompacted = not topic.is_compacted
             state.append((at, copy.generation, is_uncompacted))
             if copy.generation != plan.used_generations.get(at):
                 seen = _OlderCopy(
@@ -115,8 +114,8 @@ async def _with_more(
             # In one log, only compaction removes records, even if no point shows that setting.
             is_same_log = not is_contradicted and copy.end <= restored.end
             is_compacted = is_same_log or partition.topic_id in plan.uncompacted_ms
-            is_grave = copy.was_uncompacted and is_compacted
-            newest.setdefault(is_grave, copy.time_ms)
-            if is_grave:
+            precedes_compaction = copy.was_uncompacted and is_compacted
+            newest.setdefault(precedes_compaction, copy.time_ms)
+            if precedes_compaction:
                 break
-    return [(time_ms, is_grave) for is_grave, time_ms in newest.items()]
+    return [(time_ms, precedes_compaction) for precedes_compaction, time_ms in newest.items()]

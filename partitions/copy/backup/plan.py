@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
@@ -13,14 +14,15 @@ from msgspec.structs import replace
 
 from metadata.input.dates import iso
 from partitions.copy.backup import history, layout
-from partitions.copy.backup.cutting import best_copy, cut
+from partitions.copy.backup.cutting import as_complete, best_copy, cut
 from partitions.copy.backup.holdings import Holding, Holdings, extend_to_time, holdings_in
 from partitions.copy.backup.layout import BackupSegment, RecoveryPoint
-from partitions.copy.backup.loss_warnings import Accidents, offsets_of, some_of, topic_options
+from partitions.copy.backup.loss_warnings import Accidents, offsets_of
 from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import absent
 from partitions.copy.cluster.describing import cannot_be_exported
+from partitions.copy.findings import Cure, Finding, Kind, difference, notice
 from partitions.copy.model import (
     BackupDamaged,
     BackupMissing,
@@ -49,6 +51,16 @@ class RestoreSelection:
     """Leave a gap in the offsets where an object is missing or damaged, instead of failing."""
 
 
+class NoRecords(CopyRefused):
+    """The newest recovery point already has the accident, and no records."""
+
+    def __init__(self, loss: Finding, as_it_is: Finding) -> None:
+        super().__init__(
+            f"after this restore there would be no records, because {loss}; {as_it_is}"
+        )
+        self.loss = loss
+
+
 class TopicOrigin(NamedTuple):
     """The recovery points from which one topic is restored: those just before and just after the
     time that the user has chosen. A point that lacks the topic is None, but at least one is set.
@@ -74,6 +86,15 @@ class TopicOrigin(NamedTuple):
         return [SourcePartition(self.topic.id, number) for number in range(count)]
 
 
+class Interval(NamedTuple):
+    """The last recovery point before the time and the first one after it that looked for topics."""
+
+    before: RecoveryPoint
+    after: RecoveryPoint
+    topics: dict[str, SourceTopic]
+    """These topics by id, with their new names and the restored offsets."""
+
+
 @dataclass
 class RestorePlan:
     """Lists everything that a restore will read from the backup, and the warnings for the user."""
@@ -83,13 +104,13 @@ class RestorePlan:
     description: ClusterDescription
     """The cluster as it is to be restored, with the topics' new names and the offset ranges to
     copy."""
+    after: RecoveryPoint | None = None
+    """For a time between two recovery points, the later one."""
     origins: dict[str, TopicOrigin] = field(default_factory=dict)
     """Maps each topic id to the backup's recovery points just before and after the chosen time,
     from which that topic is restored."""
     segments: dict[SourcePartition, PackedList[BackupSegment]] = field(default_factory=dict)
-    notices: list[str] = field(default_factory=list)
-    differences: list[str] = field(default_factory=list)
-    """A message for each way in which the restored cluster will differ from the source."""
+    findings: list[Finding] = field(default_factory=list)
     generations: dict[str, tuple[str, ...]] = field(default_factory=dict)
     """Maps a topic id to the names of its folders in the backup, one for each time that a partition
     was copied from its start. It is only filled for `--all-records`, which also reads the older
@@ -98,25 +119,32 @@ class RestorePlan:
     """Maps the id of each topic that is compacted, but was not always, to the time of a recovery
     point without compaction."""
     used_generations: dict[SourcePartition, int] = field(default_factory=dict)
-    next_points: list[tuple[RecoveryPoint, set[str]]] = field(default_factory=list)
-    """For a time between two recovery points, the later one, with the names of the topics that it
-    speaks for. Further entries are for topics that it has left out."""
+    next_points: dict[str, RecoveryPoint] = field(default_factory=dict)
+    """Maps a topic's name to `after`, or to a later point if `after` has left the topic out."""
     chosen_ids: set[str] = field(default_factory=set)
     """The topics that the user has chosen by id, since their names may mean other topics."""
 
-    def by_next_point(
-        self, topics: list[SourceTopic]
-    ) -> Iterator[tuple[RecoveryPoint, dict[str, SourceTopic]]]:
-        """Yield each of `next_points` with its topics by id, without those deleted earlier."""
-        for point, names in self.next_points:
-            named = [topic for topic in topics if self.origins[topic.id].topic.name in names]
-            ids = {*self.point.copies, *point.copies}
-            yield point, {topic.id: topic for topic in named if topic.id in ids}
+    @property
+    def notices(self) -> list[str]:
+        """Return the sentences of the findings that are no differences."""
+        return list(dict.fromkeys(str(each) for each in self.findings if not each.is_difference))
 
-    def options_for(self, topic_id: str, options: str) -> str:
-        """Format advice to restore only this topic again, with further options."""
+    def intervals(self) -> list[Interval]:
+        """Group the topics by the points around the time, without those deleted before it."""
+        found: dict[tuple[int, int], Interval] = {}
+        left_out = {*self.point.description.left_out}
+        for topic in self.description.topics:
+            saved, before, _, _ = self.origins[topic.id]
+            is_deleted = before and topic.id not in self.point.copies and saved.name not in left_out
+            if (after := self.next_points.get(saved.name)) and not is_deleted:
+                new = Interval(before or self.point, after, {})
+                found.setdefault((id(new.before), id(after)), new).topics[topic.id] = topic
+        return list(found.values())
+
+    def options_for(self, topic_id: str, *options: str) -> Cure:
+        """Return the cure to restore only this topic again, so that `options` affect no other."""
         name = self.origins[topic_id].topic.name
-        return topic_options(topic_id if topic_id in self.chosen_ids else name, options)
+        return "--topic", topic_id if topic_id in self.chosen_ids else name, *options
 
     def of_topic(self, topic: SourceTopic) -> Iterator[BackupSegment]:
         """Yield the planned segments of all partitions of a topic."""
@@ -127,39 +155,34 @@ async def make_plan(
     repository: Repository, keys: PackedList[str], choice: RestoreSelection
 ) -> RestorePlan:
     """Plan a restore of `choice`, except for its groups (`plan_groups`). Raises CopyError."""
-    skipped: list[str] = []
+    skipped: list[Finding] = []
     index, before, after = await _points(repository, keys, choice, skipped)
     point = before or after
     assert point is not None
-    plan = RestorePlan(point, point.description, differences=skipped)
+    plan = RestorePlan(point, point.description, after if before else None, findings=skipped)
     if choice.time_ms is not None:
-        plan.notices += _wrong_clocks(keys, index)
+        plan.findings += _wrong_clocks(keys, index)
         if after is None and choice.time_ms > point.description.taken_ms:
-            plan.notices.append(f"the backup only reaches {iso(point.description.taken_ms)}")
+            plan.findings.append(notice(Kind.BACKUP_ENDS, time=iso(point.description.taken_ms)))
     present = _origins(before, after, index)
-    if before and after:
-        plan.next_points = await _next_points(repository, keys, index, present, choice)
-    candidates = present + _successors(present, plan.next_points, index)
-    chosen = (
-        [
-            (
-                await _named(
-                    repository, keys, plan, candidates, wanted, skips_damage=choice.skips_damage
-                ),
-                name,
-            )
-            for wanted, name in choice.topics.items()
-        ]
-        if choice.topics
-        else [(origin, None) for origin in present]
-    )
+    if plan.after:
+        names = _names_to_follow(point, plan.after, present, choice)
+        plan.next_points = await _next_points(repository, islice(keys, index + 1, None), names)
+    chosen = [
+        (await _named(repository, keys, plan, present, wanted, index, choice.skips_damage), name)
+        for wanted, name in choice.topics.items()
+    ] or [(origin, None) for origin in present]
     for origin, _ in chosen:
         if origin.topic.id in plan.origins:
             raise CopyRefused(f"the topic {origin.topic.name} is chosen twice")
         plan.origins[origin.topic.id] = origin
+    await _bridge(repository, keys, plan)
+    chosen = [(plan.origins[origin.topic.id], name) for origin, name in chosen]
     plan.chosen_ids = plan.origins.keys() & choice.topics.keys()
     plan.uncompacted_ms = await _uncompacted(repository, keys, plan)
-    held = await _holdings(repository, keys, plan, choice)
+    registry = point.description.registry
+    merged = {each.topic.id for each, name in chosen if (name or each.topic.name) == registry}
+    held = await _holdings(repository, keys, plan, choice, merged)
     topics = []
     for origin, name in chosen:
         topic = await _planned(repository, keys, plan, origin, choice, held)
@@ -169,6 +192,7 @@ async def make_plan(
         if not _has_records([topic], plan):
             plan.uncompacted_ms.pop(topic.id, None)
     plan.description = replace(point.description, topics=topics, groups=[])
+    plan.findings += _left_out(plan, keys[0], is_whole=not choice.topics)
     if after is None and choice.time_ms != point.description.taken_ms:
         await _look_for_accidents(Accidents(repository, keys, index, point), plan, choice)
     if choice.topics:
@@ -180,12 +204,12 @@ async def make_plan(
 
 
 async def _points(
-    repository: Repository, keys: PackedList[str], choice: RestoreSelection, skipped: list[str]
+    repository: Repository, keys: PackedList[str], choice: RestoreSelection, skipped: list[Finding]
 ) -> tuple[int, RecoveryPoint | None, RecoveryPoint | None]:
     """Find the recovery points just before and after the time that the user wants to restore.
 
     Returns (index, before, after), where `index` is the position of `before` in `keys`. `after` is
-    None unless a later point is needed to reach that time. A message is appended to `skipped` if
+    None unless a later point is needed to reach that time. A finding is appended to `skipped` if
     damaged points were passed over.
     """
     time_ms, damage = choice.time_ms, list[str]()
@@ -206,43 +230,87 @@ async def _points(
             f"{damage[0]}; the nearest intact recovery point is of {when}: restore it with "
             f"--time {when}, or with --skip-damaged"
         )
-    skipped += [f"{text}, so the recovery point of {when} is used" for text in damage[:1]]
+    skipped += [difference(Kind.POINT_DAMAGED, damage=text, time=when) for text in damage[:1]]
     return index, before, after
 
 
+def _names_to_follow(
+    point: RecoveryPoint, after: RecoveryPoint, present: list[TopicOrigin], choice: RestoreSelection
+) -> set[str]:
+    """Return the names of the topics that may be restored. An unknown id may mean any of them."""
+    name_of = {each.id: each.name for each in point.deleted}
+    name_of |= {origin.topic.id: origin.topic.name for origin in present}
+    names = {*name_of.values(), *point.description.left_out, *after.description.left_out}
+    chosen = {name_of.get(each, each) for each in choice.topics}
+    if not chosen:
+        return {origin.topic.name for origin in present}
+    return chosen if chosen <= names else names
+
+
 async def _next_points(
-    repository: Repository,
-    keys: PackedList[str],
-    index: int,
-    present: list[TopicOrigin],
-    choice: RestoreSelection,
-) -> list[tuple[RecoveryPoint, set[str]]]:
-    """Find, for each name, the first recovery point after `keys[index]` that has looked for it."""
-    waiting = {origin.topic.name for origin in present}
-    if choice.topics and waiting.issuperset(choice.topics):
-        waiting = {*choice.topics}
-    found = []
-    for key in islice(keys, index + 1, None):
-        if not waiting:
+    repository: Repository, later_keys: Iterable[str], names: set[str]
+) -> dict[str, RecoveryPoint]:
+    """Find, for each name, the first of the recovery points that has looked for that topic."""
+    found: dict[str, RecoveryPoint] = {}
+    for key in later_keys:
+        if len(found) == len(names):
             break
         point = await history.point_or_damage(repository, key)
-        if isinstance(point, RecoveryPoint) and (names := waiting - {*point.description.left_out}):
-            found.append((point, names))
-            waiting -= names
+        if isinstance(point, RecoveryPoint):
+            unseen = {*point.description.left_out, *point.description.unreadable}
+            found = dict.fromkeys(names - unseen, point) | found
     return found
 
 
-def _successors(
-    present: list[TopicOrigin], next_points: list[tuple[RecoveryPoint, set[str]]], index: int
-) -> list[TopicOrigin]:
-    """Return the topics that have taken the names of `present` ones, for a choice by id."""
-    known = {origin.topic.id for origin in present}
-    return [
-        TopicOrigin(topic, None, point, index)
-        for point, names in next_points
-        for topic in point.description.topics
-        if topic.name in names and topic.id not in known
-    ]
+async def _bridge(repository: Repository, keys: PackedList[str], plan: RestorePlan) -> None:
+    """Where a point around the time has left a topic out, use the nearest one that has it.
+
+    The later point alone lacks the records that were deleted since, and has later group offsets.
+    The earlier one alone lacks the partitions that were added.
+    """
+    last_points = {each.id: each.last_point for each in plan.point.deleted}
+    read: dict[str, RecoveryPoint | BackupDamaged] = {}
+    for topic_id, origin in plan.origins.items():
+        if (later := plan.next_points.get(origin.topic.name)) and topic_id in later.copies:
+            origin = origin._replace(after=later)
+        if later and not origin.before and (key := last_points.get(topic_id, "")) >= keys[0]:
+            point = read[key] = read.get(key) or await history.point_or_damage(repository, key)
+            if isinstance(point, RecoveryPoint):
+                (topic,) = [each for each in point.description.topics if each.id == topic_id]
+                origin = TopicOrigin(topic, point, later, bisect_left(keys, key))
+        plan.origins[topic_id] = origin
+
+
+def _left_out(plan: RestorePlan, oldest_key: str, *, is_whole: bool) -> Iterator[Finding]:
+    """Report the topics that the recovery points around the time have left out.
+
+    It is a difference if that may be a mistake: the backup had the topic, and no `--exclude` names
+    it.
+    """
+    lasts: dict[str, layout.Deleted | None] = {}
+    for point in filter(None, (plan.after, plan.point)):
+        had = {e.name: e for e in point.deleted if e.is_left_out and e.last_point >= oldest_key}
+        lasts |= {name: had.get(name) for name in point.description.left_out}
+    restored = {origin.topic.name: topic_id for topic_id, origin in plan.origins.items()}
+    for name, last in sorted(lasts.items()):
+        when = iso(layout.time_of(last.last_point)) if last else ""
+        if name not in restored:
+            if is_whole and last and last.is_kept:
+                yield difference(
+                    Kind.LEFT_OUT, name, ("--topic", name), ("--time", when), time=when
+                )
+            elif is_whole:
+                yield notice(Kind.NOT_SELECTED, name)
+        elif last and last.id not in plan.origins and restored[name] not in plan.chosen_ids:
+            # The topic was created again while it was left out, perhaps after the time.
+            yield difference(Kind.LEFT_OUT, name, ("--topic", last.id), ("--time", when), time=when)
+        elif last and last.id in plan.origins and name not in plan.next_points:
+            report = difference if is_whole and last.is_kept else notice
+            yield report(Kind.AS_OF, name, why="left out", time=when)
+    for name in plan.after.description.unreadable if plan.after else ():
+        if name in restored and name not in plan.next_points:
+            when = iso(plan.point.description.taken_ms)
+            yield notice(Kind.AS_OF, name, why="unreadable later", time=when)
 
 
 async def _uncompacted(
@@ -251,49 +319,44 @@ async def _uncompacted(
     compacted = {
         topic_id: origin.position
         for topic_id, origin in plan.origins.items()
-        if origin.before and origin.topic.tombstones_ms is not None
+        if origin.before and origin.topic.is_compacted
         if origin.topic.name != plan.description.registry
     }
     later = {
         topic.id: point.description.taken_ms
-        for point, _ in plan.next_points
+        for point in {id(each): each for each in plan.next_points.values()}.values()
         for topic in point.description.topics
-        if topic.id in compacted and topic.tombstones_ms is None
+        if topic.id in compacted and not topic.is_compacted
     }
     return later | await history.last_uncompacted(repository, keys, compacted)
 
 
-def _wrong_clocks(keys: PackedList[str], index: int) -> list[str]:
+def _wrong_clocks(keys: PackedList[str], index: int) -> list[Finding]:
     chosen_ms = layout.time_of(keys[max(0, index)])
     for number, key in enumerate(keys):
         ahead_ms = layout.time_of(key) - chosen_ms
         if (ahead_ms if number < index else -ahead_ms) > history.CLOCK_ERROR_MS:
-            return [
-                f"a writer's clock was wrong: the recovery points of {iso(chosen_ms)} and "
-                f"{iso(layout.time_of(key))} were made in the other order"
-            ]
+            return [notice(Kind.WRONG_CLOCK, time=iso(chosen_ms), other=iso(layout.time_of(key)))]
     return []
 
 
 async def _look_for_accidents(
     accidents: Accidents, plan: RestorePlan, choice: RestoreSelection
 ) -> None:
-    """Add warnings about data that was lost before the newest recovery point to the plan.
+    """Add findings about data that was lost before the newest recovery point to the plan.
 
     Raises CopyRefused if there is such a loss, and the restore would bring no records at all.
     """
-    signs = [] if choice.topics else await accidents.of_cluster()
-    signs += await accidents.of_topics({*plan.origins}, all_records=choice.all_records)
-    grave = [sign.text for sign in signs if sign.is_grave]
-    plan.notices += [sign.text for sign in signs if not sign.is_difference]
-    plan.differences += [sign.text for sign in signs if sign.is_difference]
-    if grave:
-        as_it_is = f"--time {iso(plan.point.description.taken_ms)} takes the newest state as it is"
-        if not _has_records(plan.description.topics, plan):
-            raise CopyRefused(
-                f"after this restore there would be no records, because {grave[0]}; {as_it_is}"
-            )
-        plan.notices.append(as_it_is)
+    found = [] if choice.topics else await accidents.of_cluster()
+    found += await accidents.of_topics({*plan.origins}, all_records=choice.all_records)
+    losses = [each for each in plan.findings if each.kind is Kind.LEFT_OUT] + found
+    losses = [each for each in losses if each.is_difference or each.kind is Kind.EMPTIED]
+    as_it_is = notice(Kind.AS_IT_IS, "", ("--time", iso(plan.point.description.taken_ms)))
+    if losses and not _has_records(plan.description.topics, plan):
+        raise NoRecords(losses[0], as_it_is)
+    plan.findings += found
+    if any(each.is_difference for each in found):
+        plan.findings.append(as_it_is)
 
 
 def _has_records(topics: Iterable[SourceTopic], plan: RestorePlan) -> bool:
@@ -301,7 +364,7 @@ def _has_records(topics: Iterable[SourceTopic], plan: RestorePlan) -> bool:
 
 
 def _name_omissions(plan: RestorePlan) -> None:
-    """Add a message to the restore's plan for everything that the backed-up cluster had and its
+    """Add a finding to the restore's plan for everything that the backed-up cluster had and its
     recovery point lacks.
 
     An omission makes the restore count as inexact if more permissions or a passphrase would have
@@ -310,10 +373,8 @@ def _name_omissions(plan: RestorePlan) -> None:
     description, names = plan.description, {topic.name for topic in plan.description.topics}
     absent_topics = [str(fault) for fault in plan.point.faults if fault.topic not in names]
     for text in (*description.omitted, *absent_topics):
-        said = plan.notices if cannot_be_exported(text) else plan.differences
-        said.append(f"not in the backup: {text}")
-    if description.left_out:
-        plan.notices.append(f"left out of the backup on request: {some_of(description.left_out)}")
+        report = notice if cannot_be_exported(text) else difference
+        plan.findings.append(report(Kind.NOT_SAVED, what=text))
 
 
 def _check(
@@ -328,17 +389,7 @@ def _check(
             raise CopyRefused(
                 f"the backup has no records of that time; it was first made at {first}"
             )
-        text = (
-            f"the first recovery point is of {first}: settings and groups are of that time, and "
-            "groups that were further on continue at the end"
-        )
-        if groups := [
-            group.name
-            for group in plan.point.description.groups
-            if any(each.topic_id in plan.origins for each in group.offsets)
-        ]:
-            text += f"; `quorate group reset-offsets` sets them back: {some_of(groups)}"
-        plan.notices.append(text)
+        plan.findings.append(notice(Kind.BACKUP_BEGINS, time=first))
 
 
 def _origins(
@@ -363,12 +414,12 @@ async def _named(
     plan: RestorePlan,
     present: list[TopicOrigin],
     wanted: str,
-    *,
+    position: int,
     skips_damage: bool,
 ) -> TopicOrigin:
     """Find the topic that the user wants to restore, by the name or id `wanted`. If it is not among
-    the `present` topics, search earlier recovery points for the most recently deleted match. Raises
-    BackupMissing if there is none."""
+    the `present` topics, search earlier recovery points for the most recently deleted match, and
+    then later ones. Raises BackupMissing if there is none."""
     for origin in present:
         if wanted in (origin.topic.name, origin.topic.id):
             return origin
@@ -377,39 +428,34 @@ async def _named(
             last = sum(key <= deleted.last_point for key in keys) - 1
             earlier = repository.packed(str, islice(keys, last + 1))
             index, point, _ = await _points(
-                repository, earlier, RestoreSelection(skips_damage=skips_damage), plan.differences
+                repository, earlier, RestoreSelection(skips_damage=skips_damage), plan.findings
             )
             assert point is not None
-            when = iso(point.description.taken_ms)
-            why = "left out" if deleted.is_left_out else "deleted"
-            plan.notices.append(f"{deleted.name} was {why}; it is restored as of {when}")
+            if not deleted.is_left_out or deleted.name not in plan.point.description.left_out:
+                why = "left out" if deleted.is_left_out else "deleted"
+                when = iso(point.description.taken_ms)
+                plan.findings.append(notice(Kind.AS_OF, deleted.name, why=why, time=when))
             for topic in point.description.topics:
                 if topic.id == deleted.id:
                     return TopicOrigin(topic, point, None, index)
+    for later in {id(each): each for each in plan.next_points.values()}.values():
+        for topic in later.description.topics:
+            if wanted in (topic.name, topic.id) and plan.next_points.get(topic.name) is later:
+                return TopicOrigin(topic, None, later, position)
     raise BackupMissing(
         f"the backup has no topic {wanted}: `quorate backup list --topics` shows them"
     )
 
 
-def copy_in(
-    point: RecoveryPoint | None, topic_partition: SourcePartition
-) -> tuple[layout.PartitionCopy, OffsetSpan] | None:
-    """Return where the backup stores a partition's records according to a recovery point, and their
-    offset range. Return None if the recovery point lacks that partition."""
-    copies = point.copies.get(topic_partition.topic_id, []) if point else []
-    number = topic_partition.partition
-    if point is None or number >= len(copies) or not (copy := copies[number]):
-        return None
-    (topic,) = [each for each in point.description.topics if each.id == topic_partition.topic_id]
-    span = topic.partitions[number]
-    return (copy, span) if span else None
-
-
 async def _holdings(
-    repository: Repository, keys: PackedList[str], plan: RestorePlan, choice: RestoreSelection
+    repository: Repository,
+    keys: PackedList[str],
+    plan: RestorePlan,
+    choice: RestoreSelection,
+    merged: set[str],
 ) -> Holdings:
     """Return what the backup has of the chosen topics for the time. The time of a recovery point
-    gives exactly that point."""
+    gives exactly that point. `merged` has the id of the registry's topic, if that is chosen."""
     found: Holdings = {}
     time_ms = choice.time_ms
     is_listed = any(layout.time_of(key) == time_ms for key in keys)
@@ -425,13 +471,16 @@ async def _holdings(
         if not (is_listed and before):
             await extend_to_time(repository, keys, index, held, time_ms)
         elif any(own.is_partial for own in held.values()):
-            plan.notices.append(
-                "this recovery point is partial: any other --time also takes records from others"
-            )
+            plan.findings.append(notice(Kind.POINT_PARTIAL))
         found |= held
     if time_ms is not None:
-        tables = {id for id, each in plan.origins.items() if each.topic.tombstones_ms is not None}
+        tables = {id for id, each in plan.origins.items() if each.topic.is_compacted}
         tables -= plan.uncompacted_ms.keys()
+        for at, own in found.items():
+            # Schemas are read from the old copy and then from the new one.
+            if at.topic_id in merged and own.successor and not own.successor.is_partial:
+                found[at] = as_complete(own)
+                found[at].supplier = own.successor.supplier
         copied_anew = [at for at, own in found.items() if own.successor]
         choose = partial(best_copy, repository, skips_damage=choice.skips_damage)
         best = await repository.each(
@@ -467,21 +516,20 @@ async def _planned(
     while len(spans) > len(topic.partitions) and spans[-1].start == spans[-1].end:
         spans.pop()  # it was added after the time
     faults = origin.before.faults if origin.before else []
-    plan.differences += [
-        str(fault) if fault.kind is CopyFaultKind.TOMBSTONES else f"the backup is behind in {fault}"
-        for fault in faults
-        if fault.topic == topic.name and not fault.is_copied_anew
-        if fault.kind is not CopyFaultKind.UNAVAILABLE  # Other points may have the rest.
-    ]
-    if (
-        origin.after is not None
-        and topic.tombstones_ms is not None
-        and topic.name != plan.description.registry
-    ):
-        plan.notices.append(
-            f"{topic.name} is compacted: a value that was replaced before the backup saw it is "
-            "not there; the time of a recovery point has no such gaps"
-        )
+    for fault in faults:
+        # Other points may have what was unavailable.
+        if (
+            fault.topic != topic.name
+            or fault.is_copied_anew
+            or fault.kind is CopyFaultKind.UNAVAILABLE
+        ):
+            continue
+        if fault.kind is CopyFaultKind.TOMBSTONES:
+            plan.findings.append(difference(Kind.FAULT, topic.name, fault=str(fault)))
+        else:
+            plan.findings.append(difference(Kind.BEHIND, topic.name, reason=str(fault)))
+    if origin.after and topic.is_compacted and topic.name != plan.description.registry:
+        plan.findings.append(notice(Kind.COMPACTED, topic.name))
     # The delay state of a later point counts records as delivered that the restored target topic
     # will not contain. So a state from after the chosen time is not used.
     delay_states = topic.delay_states if origin.before else [None] * len(topic.delay_states)
@@ -504,11 +552,16 @@ async def _partition(
     extends to the first record that is later than the requested time.
     """
     where = f"{held.topic}-{topic_partition.partition}"
-    reason = held.fault or f"{where}: offsets from {held.end} on are not copied yet"
+    reason = str(held.fault or f"{where}: offsets from {held.end} on are not copied yet")
+
+    def differs(kind: Kind, *cures: Cure, **facts: object) -> None:
+        number = topic_partition.partition
+        plan.findings.append(difference(kind, held.topic, *cures, partition=number, **facts))
+
     if (copy := held.copy) is None:
         plan.segments[topic_partition] = repository.packed(BackupSegment)
-        plan.differences.append(f"{where} is empty: the backup has never read it")
-        plan.differences.append(f"the backup is behind in {reason}")
+        differs(Kind.NEVER_READ)
+        differs(Kind.BEHIND, reason=reason)
         return OffsetSpan(0, 0)
     segments = await repository.segments(layout.folder_of(topic_partition, copy.generation))
     plan.used_generations[topic_partition] = copy.generation
@@ -518,29 +571,28 @@ async def _partition(
         extra = await _deleted_records(repository, plan, topic_partition, segments, copy, start)
         if lacking := [each for each in extra if not each.key]:
             more = f", and {len(lacking) - 1} later range(s)" if lacking[1:] else ""
-            first = offsets_text(lacking[0].start, lacking[0].end)
-            plan.differences.append(f"{where}: the backup does not have {first}{more}")
+            differs(Kind.GAP, offsets=offsets_text(lacking[0].start, lacking[0].end) + more)
     if choice.time_ms is not None and held.source_end_min < end:
         later = OffsetSpan(max(start, held.source_end_min), end)
         end, damage = await cut(repository, segments, later, choice.time_ms)
         if damage is not None:
             if not choice.skips_damage:
                 raise BackupDamaged(f"{where}: {damage.text}")
-            plan.differences.append(f"{where} may end too early: {damage.text}")
+            differs(Kind.MAY_END_EARLY, damage=damage.text)
     if held.skipped:
-        skipped = offsets_text(held.skipped.start, held.skipped.stop)
-        plan.differences.append(f"{where}: the backup does not have {skipped}")
+        differs(Kind.GAP, offsets=offsets_text(held.skipped.start, held.skipped.stop))
     if end == held.end and held.obstacle:
-        text = f"{where} was {held.obstacle} later, so it ends at offset {end}"
-        plan.differences.append(text + _beyond_obstacle(keys, held))
+        times = [iso(layout.time_of(keys[each.supplier])) for each in (held, *held.successors())]
+        # The source may have deleted some of the records by the point that has the last of them.
+        topic_id = topic_partition.topic_id
+        cures = [plan.options_for(topic_id, "--time", each, "--all-records") for each in times[1:]]
+        as_with = f", as with --time {times[0]}" if held.supplier >= 0 else ""
+        differs(Kind.NOT_CONTINUED, *cures, why=held.obstacle, end=end, as_with=as_with)
+    elif end == held.end and held.is_partial and held.is_held_back:
+        number = topic_partition.partition
+        plan.findings.append(notice(Kind.OPEN_TRANSACTION, held.topic, partition=number, end=end))
     elif end == held.end and held.is_partial:
-        if held.is_held_back:
-            plan.notices.append(
-                f"{where} ends at offset {end}, where a transaction was still open at its last "
-                "backup"
-            )
-        else:
-            plan.differences.append(f"the backup is behind in {reason}")
+        differs(Kind.BEHIND, reason=reason)
     chosen = plan.segments[topic_partition] = repository.packed(
         BackupSegment, chain(extra, cover(segments, start, end))
     )
@@ -551,18 +603,6 @@ async def _partition(
             f"{where}: {text}; --skip-damaged restores the rest, or try an earlier --time"
         )
     return OffsetSpan(extra[0].start if extra else start, end)
-
-
-def _beyond_obstacle(keys: PackedList[str], held: Holding) -> str:
-    """Return the end of a message, with the recovery points on both sides of an obstacle."""
-
-    def time_of(holding: Holding) -> str:
-        return f"--time {iso(layout.time_of(keys[holding.supplier]))}"
-
-    # The source may have deleted some of the records by the point that has the last of them.
-    later = [topic_options(held.topic, f"{time_of(e)} --all-records") for e in held.successors()]
-    earlier = f", as with {time_of(held)}" if held.supplier >= 0 else ""
-    return f"{earlier}; for later records, restore it separately with {' or '.join(later)}"
 
 
 async def _deleted_records(

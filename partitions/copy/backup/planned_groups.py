@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from partitions.copy.backup.layout import RecoveryPoint
 from partitions.copy.backup.plan import RestorePlan, RestoreSelection
+from partitions.copy.findings import Cure, Kind, command, difference, notice
 from partitions.copy.model import (
-    DELIVERY_COUNTS,
     CopiedGroup,
     CopiedOffset,
     CopyFaultKind,
@@ -44,14 +44,28 @@ def plan_groups(plan: RestorePlan, choice: RestoreSelection) -> list[CopiedGroup
                     count = len(plan.origins[topic_id].topic.partitions)
                     for at, span in islice(by_id[topic_id].spans(), count, None):
                         own.append(CopiedOffset(topic_id, at.partition, span.start if span else 0))
-            if own or group.name in names or not choice.topics:
+            if own or group.name in names or (not choice.topics and point is plan.point):
                 known = found.get(group.name)
                 offsets = [*(known.offsets if known else ()), *_within(plan, group, own, by_id)]
                 is_share = group.is_share if own or not known else known.is_share
-                found[group.name] = replace(group, is_share=is_share, offsets=offsets)
-    for after, covered in plan.by_next_point(topics):
-        _add_first_offsets(found, plan.point, after, covered)
+                found[group.name] = replace(known or group, is_share=is_share, offsets=offsets)
+    for interval in plan.intervals():
+        _add_first_offsets(found, *interval)
     return list(found.values())
+
+
+def to_earliest(
+    group: str, partitions: Iterable[SourcePartition], topics: Mapping[str, SourceTopic]
+) -> Cure:
+    """Return the command that moves a group to the start of exactly these restored partitions."""
+    numbers: dict[str, list[str]] = {}
+    for topic_id, number in sorted(partitions):
+        numbers.setdefault(topic_id, []).append(str(number))
+    options: list[str] = []
+    for topic_id, own in numbers.items():
+        name, is_whole = topics[topic_id].name, len(own) == len(topics[topic_id].partitions)
+        options += ["--topic", name if is_whole else f"{name}:{','.join(own)}"]
+    return command("group reset-offsets", group, *options, "--to-earliest", "--execute")
 
 
 def _add_first_offsets(
@@ -100,21 +114,27 @@ def _within(
     offsets: Iterable[CopiedOffset],
     topics: Mapping[str, SourceTopic],
 ) -> list[CopiedOffset]:
-    """Return a group's offsets, each lowered to the restored end of its partition, and add warnings
+    """Return a group's offsets, each lowered to the restored end of its partition, and add findings
     to the plan."""
-    kept = []
+    kept, too_new, name, found = [], [], group.name, plan.findings
     for each in offsets:
         topic = topics[each.topic_id]
         span = topic.partitions[each.partition] if each.partition < len(topic.partitions) else None
         if span is None:
             continue
-        where = f"group {group.name} in {topic.name}-{each.partition}"
-        is_as_taken = plan.origins[topic.id].before is not None
-        if each.offset > span.end and is_as_taken:
-            plan.differences.append(f"{where} goes back from {each.offset} to the end, {span.end}")
+        where = f"{topic.name}-{each.partition}"
+        if plan.origins[topic.id].before is None:
+            if span.start < min(each.offset, span.end):
+                too_new.append(SourcePartition(topic.id, each.partition))
+        elif each.offset > span.end:
+            found.append(
+                difference(Kind.GROUP_PAST_END, name, where=where, offset=each.offset, end=span.end)
+            )
         if each.done:
-            plan.differences.append(f"{where}: {each.repeats_text}")
-        if group.is_share and each.offset < span.end and DELIVERY_COUNTS not in plan.notices:
-            plan.notices.append(DELIVERY_COUNTS)
+            found.append(difference(Kind.REDELIVERED, name, where=where, repeats=each.repeats_text))
+        if group.is_share and each.offset < span.end:
+            found.append(notice(Kind.COUNTS_RESTART))
         kept.append(replace(each, offset=min(each.offset, span.end)))
+    if too_new:
+        found.append(notice(Kind.GROUP_TOO_NEW, name, to_earliest(name, too_new, topics)))
     return kept

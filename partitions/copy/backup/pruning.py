@@ -31,9 +31,9 @@ from partitions.copy.backup.cycles import Outdated
 from partitions.copy.backup.decisions import DecisionLog, Decisions
 from partitions.copy.backup.holdings import MISSES_MAX, Holdings, extend_from_earlier, holdings_in
 from partitions.copy.backup.layout import RecoveryPoint
-from partitions.copy.backup.loss_warnings import some_of, topic_options
 from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.repository import ObjectAccessDenied, Repository
+from partitions.copy.findings import cure_text, some_of
 from partitions.copy.model import BackupDamaged, CopyFaultKind, CopyUnavailable, SourcePartition
 from partitions.copy.retention import KEEP_OPTIONS
 from partitions.object_stores.seam import ObjectInfo
@@ -106,7 +106,7 @@ class _Needs:
         self.names |= {topic.id: topic.name for topic in point.description.topics}
         for topic in point.description.topics:
             if layout.is_point(key) and topic.name != point.description.registry:
-                is_compacted = topic.tombstones_ms is not None
+                is_compacted = topic.is_compacted
                 first = self.first_compacted if is_compacted else self.first_uncompacted
                 first[topic.id] = min(key, first.get(topic.id, key))
         for _, topic_partition, copy, span in point.partitions():
@@ -366,7 +366,7 @@ def _compaction_notices(kept: _Needs, removed: _Needs) -> Iterator[str]:
             name = kept.names[topic_id]
             yield (
                 f"topic {name} became compacted, which a restore cannot see after this prune; if "
-                f"that was a mistake, restore it with {topic_options(name, KEEP_OPTIONS)}"
+                f"that was a mistake, restore it with `--topic {name} {cure_text(KEEP_OPTIONS)}`"
             )
 
 

@@ -3,10 +3,8 @@ changed."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Iterable, Mapping
-from contextlib import aclosing
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass, field
-from functools import partial
 from itertools import islice
 from typing import Final
 
@@ -14,35 +12,28 @@ import msgspec
 from msgspec.structs import astuple, replace
 
 from metadata.input.dates import iso
-from metadata.input.text import hint, shell_word
 from metadata.settings import broker_definition, topic_definition
-from metadata.settings.consistency import DEAD_LETTERS
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.tiering import URL
 from partitions.client import Client, configs, imports, users
-from partitions.copy.backup import clients, layout, older_copies, own_credentials
-from partitions.copy.backup.changes import report_changes
+from partitions.copy.backup import changes, clients, layout, older_copies, own_credentials
 from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.expiry import deletes_at_once
 from partitions.copy.backup.files import STORE, USERS
 from partitions.copy.backup.history import index_at, point_keys
-from partitions.copy.backup.layout import BackupSegment, RecoveryPoint
-from partitions.copy.backup.packed import PackedList, batched
-from partitions.copy.backup.plan import (
-    RestorePlan,
-    RestoreSelection,
-    TopicOrigin,
-    copy_in,
-    make_plan,
-)
+from partitions.copy.backup.layout import RecoveryPoint
+from partitions.copy.backup.packed import PackedList
+from partitions.copy.backup.plan import RestorePlan, RestoreSelection, make_plan
 from partitions.copy.backup.planned_groups import plan_groups
-from partitions.copy.backup.repository import Repository, cover
-from partitions.copy.backup.source import BackupSource, read_segment
+from partitions.copy.backup.repository import Repository
+from partitions.copy.backup.saved_schemas import SavedSchemas
+from partitions.copy.backup.source import BackupSource
 from partitions.copy.cluster import copy_states, delay_topics, registry_topic, schemas, settings
 from partitions.copy.cluster.describing import Entries
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.comparison import CopyComparison, CopyVerdict
 from partitions.copy.copier import Copier
+from partitions.copy.findings import Finding, Kind, command, config_options, difference, notice
 from partitions.copy.model import (
     SCHEMAS,
     BackupDamaged,
@@ -54,12 +45,9 @@ from partitions.copy.model import (
     CopySubject,
     CopyUnavailable,
     Exists,
-    OffsetSpan,
-    SourcePartition,
     SourceTopic,
 )
-from partitions.copy.retention import KEEP_EVERYTHING, config_of, lifted_text
-from partitions.records import iter_records, split_batches
+from partitions.copy.retention import KEEP_EVERYTHING, config_of
 from partitions.registry.state import RegistryState
 
 COMPARISONS_MAX: Final = 5
@@ -100,6 +88,7 @@ class BackupRestore:
     plan: RestorePlan
     target: ClusterTarget
     copier: Copier
+    _saved: SavedSchemas
 
     def __init__(
         self,
@@ -129,15 +118,19 @@ class BackupRestore:
         self._registry = RegistryState()
         self._adds_schemas = False
         self._registry_name = SCHEMAS
-        self._registries: dict[int, SourceTopic | None] = {}
         self._closed: list[SourceTopic] = []
         self._further_credentials: list[CopiedUser] = []
-        self._histories: dict[tuple[str, int], schemas.RegistryHistory] = {}
+
+    @property
+    def findings(self) -> list[Finding]:
+        """Return all that the user should know about the restore so far, each thing once."""
+        found = (*self.plan.findings, *self.target.differences.values())
+        return list({str(each): each for each in found}.values())
 
     @property
     def differences(self) -> list[str]:
-        """Return a message for each way in which the restored cluster differs from the source."""
-        return list(self.target.differences)
+        """Return a sentence for each way in which the restored cluster differs from the source."""
+        return [str(each) for each in self.findings if each.is_difference]
 
     async def prepare(self) -> None:
         """Plan the restore, and check it against the cluster without changing anything there."""
@@ -146,7 +139,8 @@ class BackupRestore:
         present = {name: entries for name, (_, entries) in listed.items()}
         await self._make_plan(self._begun_with(await point_keys(self._repository), present))
         plan, choice = self.plan, self._choice
-        if registry := await self._registry_of(plan.point):
+        self._saved = SavedSchemas(self._repository, plan, choice)
+        if registry := await self._saved.registry_of(plan.point):
             plan.description = replace(plan.description, registry=registry.name)
         name = await registry_topic.name_in_target(self._client, plan.description.registry)
         self._registry_name = name
@@ -177,7 +171,7 @@ class BackupRestore:
             self._repository,
             replace(plan.description, topics=self._closed),
             plan.segments,
-            on_damage=self.target.differs if choice.skips_damage else None,
+            on_damage=self._damaged if choice.skips_damage else None,
         )
         rate = self._options.bytes_per_second
         self.copier = Copier(
@@ -193,7 +187,7 @@ class BackupRestore:
         """
         if self._adds_schemas:
             await schemas.add(
-                self._client, self.additions, self.target.differs, self._registry_name
+                self._client, self.additions, self._schema_differs, self._registry_name
             )
         credentials = [users.Credential(*astuple(each)) for each in self._further_credentials]
         await users.import_credentials(self._client, credentials)
@@ -217,7 +211,7 @@ class BackupRestore:
         if self._adds_schemas or self.additions.versions:
             registry = await schemas.read_registry(self._client, self._registry_name)
             for text in self.additions.differences(registry):
-                self.target.differs(text)
+                self._schema_differs(text)
 
     async def _compare(self) -> None:
         """Compare the restored cluster with what the restore meant to write, and record the
@@ -253,8 +247,8 @@ class BackupRestore:
         if names:
             copy_state = self.target.copy_state(self.plan.description, self._closed[-1])
             text = copy_states.encode(copy_state._replace(opening=self._checksum_of_names()))
-            changes = {names[-1]: {imports.SOURCE: text}}
-            await configs.alter(self._client, configs.ConfigOwnerType.TOPIC, changes)
+            marker = {names[-1]: {imports.SOURCE: text}}
+            await configs.alter(self._client, configs.ConfigOwnerType.TOPIC, marker)
         if last_step is not None:
             await last_step()
         for some in filter(None, (names[:-1], names[-1:])):
@@ -267,7 +261,7 @@ class BackupRestore:
         self.plan = await make_plan(self._repository, keys, choice)
         groups = plan_groups(self.plan, choice)
         self.plan.description = replace(self.plan.description, groups=groups)
-        await report_changes(self._repository, self.plan, choice, options.settings)
+        await changes.report_changes(self._repository, self.plan, choice, options.settings)
         if choice.all_records:
             await older_copies.report_older_copies(self._repository, keys, self.plan)
         point_ms = layout.time_of(keys[-1])
@@ -277,8 +271,6 @@ class BackupRestore:
             acting={*options.acting, *options.settings},
             restore=copy_states.RestoreScope(point_ms, choice.time_ms, choice.all_records),
         )
-        for text in self.plan.differences:
-            self.target.differs(text)
 
     def _begun_with(self, keys: PackedList[str], present: Mapping[str, Entries]) -> PackedList[str]:
         """Return the recovery points `keys`, without those taken after an interrupted attempt at
@@ -351,15 +343,7 @@ class BackupRestore:
         if not self.is_opening:
             groups = await clients.groups_to_restore(self._client, plan, begun, matching)
             plan.description = replace(plan.description, groups=groups)
-        for text in clients.delay_topics_left_unbound(plan.description.topics, present):
-            self.target.differs(text)
-        names = {*present, *[topic.name for topic in plan.description.topics]}
-        plan.notices += [
-            f"group {group.name} can write no dead letters until the topic {name} exists: restore "
-            f"it with --topic {name}, or create it"
-            for group in plan.description.groups
-            if (name := group.settings.get(DEAD_LETTERS)) and name not in names
-        ]
+        plan.findings += clients.broken_links(plan, present)
 
     async def _with_settings(self, topic: SourceTopic, defaults: Mapping[str, str]) -> SourceTopic:
         """Return the topic with the user's settings applied, and with any retention limit lifted
@@ -378,20 +362,15 @@ class BackupRestore:
             if not await deletes_at_once(self._repository, plan, self._choice, topic, config, key):
                 continue
             if key in given:
-                self.plan.notices.append(f"{topic.name}: {key}={given[key]} deletes records")
+                setting = f"{key}={given[key]}"
+                plan.findings.append(notice(Kind.RETENTION_DELETES, topic.name, setting=setting))
                 continue
-            given[key], value = "-1", saved[key]
-            text = lifted_text(topic.name, key, value, "would delete restored records at once")
-            if key == "retention.ms":
-                text += self._drill_advice(topic, f"--config {key}={value}")
-            self.target.differs(text)
+            given[key], option = "-1", config_options({key: saved[key]})
+            cures = command("topic alter", topic.name, *option), plan.options_for(topic.id, *option)
+            plan.findings.append(
+                difference(Kind.RETENTION_LIFTED, topic.name, *cures, key=key, value=saved[key])
+            )
         return replace(topic, settings=topic.settings | given)
-
-    def _drill_advice(self, topic: SourceTopic, option: str) -> str:
-        if len(self.plan.origins) == 1:
-            return f"; a drill can keep the value with `restore {option}`"
-        alone = self.plan.options_for(topic.id, option)
-        return f"; a drill of this topic alone can keep the value with {alone}"
 
     def _without_compaction(self, topic: SourceTopic, given: Collection[str]) -> dict[str, str]:
         """Report a topic that became compacted, and return the settings that keep its records.
@@ -399,24 +378,18 @@ class BackupRestore:
         The switch may have been deliberate. Then the topic has keys of any age, which the policy
         `delete` must not expire.
         """
-        when, saved = iso(self.plan.uncompacted_ms[topic.id]), topic.effective
-        cause = (
-            f"it was not compacted at {when}, and cleanup.policy={saved['cleanup.policy']} keeps "
-            "only the last record of each key"
-        )
+        plan, saved = self.plan, topic.effective
+        facts = {"time": iso(plan.uncompacted_ms[topic.id]), "policy": saved["cleanup.policy"]}
         if not self._choice.all_records:
-            self.plan.notices.append(
-                f"topic {topic.name}: {cause}; to keep the others, restore it separately with "
-                f"{self.plan.options_for(topic.id, '--all-records')} or "
-                f"{self.plan.options_for(topic.id, f'--time {when}')}"
-            )
+            ways = ("--all-records",), ("--time", facts["time"])
+            cures = [plan.options_for(topic.id, *each) for each in ways]
+            plan.findings.append(notice(Kind.BECAME_COMPACTED, topic.name, *cures, **facts))
             return {}
         keeping = {key: value for key, value in KEEP_EVERYTHING.items() if key not in given}
-        changes = ", ".join(f"{key} is {value}" for key, value in keeping.items())
-        former = [shell_word(f"{key}={saved[key]}") for key in keeping if key in saved]
-        options = " ".join(f"--config {each}" for each in former)
-        back = hint("quorate topic alter", topic.name, options=options)
-        self.target.differs(f"topic {topic.name}: {changes}, because {cause}; to undo that: {back}")
+        facts["changes"] = ", ".join(f"{key} is {value}" for key, value in keeping.items())
+        former = config_options({key: saved[key] for key in keeping if key in saved})
+        back = command("topic alter", topic.name, *former)
+        plan.findings.append(difference(Kind.COMPACTION_LIFTED, topic.name, back, **facts))
         return keeping
 
     async def _try_topics(
@@ -424,12 +397,7 @@ class BackupRestore:
     ) -> None:
         description, target = self.plan.description, self.target
         acting = self._options.acting
-        settings.accepted(
-            description.settings,
-            broker_definition,
-            acting,
-            lambda t: target.differs(f"cluster: {t}"),
-        )
+        target.state.accepted("cluster", description.settings, broker_definition)
         known = {key for topic in description.topics for key in topic.effective} | {
             *description.settings
         }
@@ -454,11 +422,27 @@ class BackupRestore:
 
     async def _read_files(self) -> None:
         self.store = await self._file(STORE, "the key-value store, which has users, is")
-        if data := await self._file(USERS, "the users are"):
-            saved = msgspec.json.decode(data, type=list[CopiedUser])
-            self.plan.description = replace(
-                self.plan.description, users=await self._with_own_credentials(saved)
-            )
+        data = await self._file(USERS, "the users are")
+        plan, saved = self.plan, msgspec.json.decode(data or b"[]", type=list[CopiedUser])
+        plan.description = replace(plan.description, users=await self._with_own_credentials(saved))
+        if plan.after:
+            later = await self._users_of(plan.after) if saved else []
+            before = replace(plan.point.description, users=saved)
+            after = replace(plan.after.description, users=saved if later is None else later)
+            unknown = [notice(Kind.USERS_UNKNOWN)] if later is None else []
+            found = [*changes.of_cluster(before, after), *unknown]
+            plan.findings += changes.between(before, after, found)
+
+    async def _users_of(self, point: RecoveryPoint) -> list[CopiedUser] | None:
+        """Return the users of a point that is not restored, or None if they cannot be read."""
+        file, passphrase = point.files.get(USERS), self._options.passphrase
+        if file is None or passphrase is None:
+            return None if CopySubject.USER in point.description.unseen else []
+        try:
+            data = passphrase.decrypt(await self._repository.get(file.key, file.size))
+        except (BackupDamaged, CopyRefused):  # The passphrase may have been changed.
+            return None
+        return msgspec.json.decode(data, type=list[CopiedUser])
 
     async def _with_own_credentials(self, saved: list[CopiedUser]) -> list[CopiedUser]:
         """Return the users to restore. If the restoring user already has the saved password, its
@@ -481,14 +465,14 @@ class BackupRestore:
         if file is None:
             return None
         if file.is_encrypted and self._options.without_credentials:
-            self.plan.notices.append(f"{what} left out, as was asked")
+            self.plan.findings.append(notice(Kind.WITHOUT_CREDENTIALS, name, what=what))
             return None
         try:
             data = await self._repository.get(file.key, file.size)
         except BackupDamaged as error:
             if not self._choice.skips_damage:
                 raise
-            self.target.differs(str(error))
+            self._damaged(name, str(error))
             return None
         if not file.is_encrypted:
             return data
@@ -498,28 +482,6 @@ class BackupRestore:
 
     # --- schemas
 
-    async def _registry_of(self, point: RecoveryPoint) -> SourceTopic | None:
-        """Return the schema registry's topic in a recovery point, or None. Format version 1 does
-        not name it, so there it is recognized by its records."""
-        if id(point) not in self._registries:
-            found = next(
-                (t for t in point.description.topics if t.name == point.description.registry), None
-            )
-            if point.version == 1:
-                for topic, partition, copy, span in point.partitions():
-                    if not found and len(topic.partitions) == 1 and topic.tombstones_ms is not None:
-                        folder = layout.folder_of(partition, copy.generation)
-                        found = topic if await self._holds_schemas(folder, span) else None
-            self._registries[id(point)] = found
-        return self._registries[id(point)]
-
-    async def _holds_schemas(self, folder: str, span: OffsetSpan) -> bool:
-        for segment in cover(await self._repository.segments(folder), span.start, span.end):
-            read = await read_segment(self._repository, segment, span.start, span.end)
-            if not isinstance(read, CopyFaultCause) and read.batches:
-                return registry_topic.holds_schemas(read.batches)
-        return False
-
     async def _plan_schemas(self, topics: list[SourceTopic], *, whole: SourceTopic | None) -> None:
         """Decide which saved schemas to add to the target cluster's schema registry, and collect
         them in `self.additions`.
@@ -527,89 +489,22 @@ class BackupRestore:
         Normally these are the schemas that `topics` need. To add all saved schemas, pass the
         backed-up registry's own topic as `whole`.
         """
-        if whole and (history := await self._history(self.plan.origins[whole.id])):
+        if whole and (history := await self._saved.history(whole.id, whole=True)):
             self.additions.update(history.for_all())
-            if count := history.state.skipped:
-                self.target.differs(f"{count} records of {whole.name} cannot be used")
         self.additions.check(self._registry)
         for topic in topics:
-            origin = self.plan.origins[topic.id]
-            registry = await self._registry_of(origin.latest)
-            history = None if registry and registry.id == topic.id else await self._history(origin)
+            history = await self._saved.history(topic.id)
             # Records may also name a schema that the source has deleted.
             if history and (not whole or history.clashes_with(self._registry)):
-                used = await self._used(topic, history)
-                self.additions.update(history.for_topic(origin.topic.name, topic.name, used))
-        self._adds_schemas = bool([*self.additions.lacking(self._registry, self.target.differs)])
+                # If the cluster has all saved schemas already, no record has to be read.
+                is_within = history.is_within(self._registry)
+                used = set() if is_within else await self._saved.used_by(topic, history)
+                name = self.plan.origins[topic.id].topic.name
+                self.additions.update(history.for_topic(name, topic.name, used))
+        self._adds_schemas = bool([*self.additions.lacking(self._registry, self._schema_differs)])
 
-    async def _history(self, origin: TopicOrigin) -> schemas.RegistryHistory | None:
-        """Rebuild the state that the backed-up schema registry had at the time to which a topic is
-        restored, by applying the saved records of the registry's topic.
+    def _schema_differs(self, text: str) -> None:
+        self.target.differs(difference(Kind.SCHEMA_DIFFERS, schema=text))
 
-        Schemas registered later are included, in case clocks differ, but later deletions are not
-        applied.
-        """
-        point = origin.latest
-        topic = await self._registry_of(point)
-        found = copy_in(point, SourcePartition(topic.id, 0)) if topic else None
-        if topic is None or found is None:
-            return None
-        folder, span = layout.folder_of(SourcePartition(topic.id, 0), found[0].generation), found[1]
-        if (folder, span.end) not in self._histories:
-            history = self._histories[folder, span.end] = schemas.RegistryHistory()
-            certain = _end_of_schemas(origin.before, topic.id)
-            time_ms = self._choice.time_ms
-            chosen = cover(await self._repository.segments(folder), span.start, span.end)
-            async with aclosing(self._read(topic.name, chosen, span)) as read:
-                async for batches in read:
-                    for _, batch in split_batches(batches):
-                        for record in iter_records(batch, errors="replace"):
-                            is_later = time_ms is not None and record.timestamp > time_ms
-                            history.apply(record, only_adds=is_later and record.offset >= certain)
-        return self._histories[folder, span.end]
-
-    async def _used(self, topic: SourceTopic, history: schemas.RegistryHistory) -> set[int | bytes]:
-        """Return the ids of the schemas that a topic's records refer to.
-
-        If the cluster's registry already has all saved schemas, no record is read, and the result
-        is empty.
-        """
-        if history.is_within(self._registry):
-            return set()
-        known = history.known()
-        used: set[int | bytes] = set()
-        for partition, span in topic.spans():
-            assert span is not None
-            async with aclosing(
-                self._read(topic.name, self.plan.segments[partition], span)
-            ) as read:
-                async for batches in read:
-                    used |= schemas.named_by(batches) & known
-        return used
-
-    async def _read(
-        self, name: str, segments: Iterable[BackupSegment], span: OffsetSpan
-    ) -> AsyncGenerator[bytes, None]:
-        at = span.start
-        for some in batched(segments, 4):
-            starts = [at, *[each.end for each in some]]
-            at = starts.pop()
-            for read in await self._repository.each(
-                partial(read_segment, self._repository, segment, start, span.end)
-                for segment, start in zip(some, starts, strict=True)
-            ):
-                if isinstance(read, CopyFaultCause):
-                    self._damaged(name, read)
-                else:
-                    yield read.batches
-
-    def _damaged(self, name: str, cause: CopyFaultCause) -> None:
-        if not self._choice.skips_damage:
-            raise BackupDamaged(f"{name}: {cause.text}")
-        if all(topic.name != name for topic in self._closed):  # the copier names the others
-            self.target.differs(f"{name}: {cause.text}")
-
-
-def _end_of_schemas(point: RecoveryPoint | None, topic_id: str) -> int:
-    found = copy_in(point, SourcePartition(topic_id, 0))
-    return found[1].end if found else 0
+    def _damaged(self, name: str, damage: str) -> None:
+        self.plan.findings.append(difference(Kind.DAMAGE, name, damage=damage))

@@ -39,13 +39,13 @@ class BackupSource:
         description: ClusterDescription,
         segments: Mapping[SourcePartition, PackedList[BackupSegment]],
         *,
-        on_damage: Callable[[str], None] | None = None,
+        on_damage: Callable[[str, str], None] | None = None,
     ) -> None:
         """Prepare to read the stored `segments` for a restore. They must cover each partition's
         offsets in `description`, and one without an object key stands for missing offsets.
 
         Missing or damaged offsets normally fail the restore of their topic. If `on_damage` is
-        given, they are skipped instead, and it gets a message about each range.
+        given, they are skipped instead, and it gets each range's partition and message.
         """
         self._on_damage = on_damage
         self._repository = repository
@@ -116,7 +116,7 @@ class BackupSource:
         name = next(
             topic.name for topic in self._description.topics if topic.id == topic_partition.topic_id
         )
-        self._on_damage(f"{name}-{topic_partition.partition}: {read.text}")
+        self._on_damage(f"{name}-{topic_partition.partition}", read.text)
         return CopyChunk(read.start, read.end, b"")
 
 

@@ -12,9 +12,9 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 
 from msgspec.structs import replace
 
-from metadata.input.text import hint
 from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from partitions.client import Client, ClientError, TopicPartition, configs, delays, imports
+from partitions.copy.findings import Finding, Kind, command, difference
 from partitions.copy.model import CopyUnavailable, DelayState, SourceTopic, pages
 from partitions.errors import ErrorCode
 
@@ -73,14 +73,14 @@ async def write_states(client: Client, states: Mapping[TopicPartition, bytes]) -
 
 async def open_topics(
     client: Client, names: Iterable[str], targets: Mapping[str, str]
-) -> list[str]:
+) -> list[Finding]:
     """Open mirrored or restored topics to producers, and let the delay topics among them start
     delivering. `targets` maps each delay topic to the topic that receives its due records.
 
     One request opens a delay topic and sets its target, so an interruption cannot leave it without
     one. Returns a warning for each delay topic whose target was refused.
     """
-    names, unbound = list(names), []
+    names, refused = list(names), []
     for name in filter(targets.__contains__, names):
         change = {imports.SOURCE: None, DELAY_TARGET: targets[name]}
         try:
@@ -88,21 +88,19 @@ async def open_topics(
         except ClientError as error:
             if error.retriable or error.unknown:
                 raise
-            unbound.append(unbound_text(name, targets[name], error.reason))
+            refused.append(unbound(name, targets[name], error.reason))
     await imports.open_topics(client, names)
-    return unbound
+    return refused
 
 
-def unbound_text(delay_topic: str, target: str, why: str) -> str:
+def unbound(delay_topic: str, target: str, why: str) -> Finding:
     """Return the warning for a delay topic that is opened without a target, and so delivers
     nothing."""
-    cure = hint("quorate topic alter", delay_topic, options=f"--config {DELAY_TARGET}={target}")
-    return (
-        f"{delay_topic} holds its records and delivers none, because {why}; to deliver them: {cure}"
-    )
+    cure = command("topic alter", delay_topic, "--config", f"{DELAY_TARGET}={target}")
+    return difference(Kind.DELAY_UNBOUND, delay_topic, cure, why=why)
 
 
-def stateless_text(delay_topic: str, *, redelivers: bool) -> str:
+def stateless(delay_topic: str, *, redelivers: bool) -> Finding:
     """Return the warning for a delay topic whose copy does not say which records were already
     delivered."""
     effect = (
@@ -110,14 +108,14 @@ def stateless_text(delay_topic: str, *, redelivers: bool) -> str:
         if redelivers
         else "it delivers only new records; --redeliver delivers all the old ones too"
     )
-    return f"the copy of {delay_topic} does not say which records were delivered: {effect}"
+    return difference(Kind.DELAY_STATELESS, delay_topic, effect=effect)
 
 
-def repeats_text(delay_topic: str, target: str) -> str:
+def repeats(delay_topic: str, target: str) -> Finding:
     """Return the warning that a restored or mirrored delay topic may deliver some records twice.
     That happens if its list of delivered records was read before the last deliveries that were
     copied with its target topic."""
-    return f"the last records that {delay_topic} has delivered may arrive twice in {target}"
+    return difference(Kind.DELAY_REPEATS, delay_topic, target=target)
 
 
 def for_restore(
@@ -128,7 +126,7 @@ def for_restore(
     keeps_target: bool,
     redelivers: bool,
     is_cut: bool,
-    differs: Callable[[str], None],
+    differs: Callable[[Finding], None],
 ) -> list[SourceTopic]:
     """Return the topics to restore, with each delay topic set to deliver its due records into the
     restored copy of its target topic.
@@ -152,19 +150,17 @@ def for_restore(
                 if delay_topic.is_bound
                 else "it had lost its target before the backup"
             )
-            differs(unbound_text(delay_topic.name, target, why))
+            differs(unbound(delay_topic.name, target, why))
         states = delay_topic.delay_states + [None] * (
             len(delay_topic.partitions) - len(delay_topic.delay_states)
         )
         has_records = any(span and span.start < span.end for span in delay_topic.partitions)
         if has_records and (not delay_topic.delay_states or None in delay_topic.delay_states):
             differs(
-                stateless_text(
-                    delay_topic.name, redelivers=redelivers or bool(delay_topic.delay_states)
-                )
+                stateless(delay_topic.name, redelivers=redelivers or bool(delay_topic.delay_states))
             )
         elif has_records and (is_cut or delay_topic.may_repeat or (is_asked and not is_brought)):
-            differs(repeats_text(delay_topic.name, target))
+            differs(repeats(delay_topic.name, target))
         return replace(
             delay_topic,
             settings=delay_topic.settings | {DELAY_TARGET: target},

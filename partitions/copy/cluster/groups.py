@@ -17,6 +17,7 @@ from partitions.client.groups import progress, resets
 from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.progress import GroupPosition
 from partitions.copy.cluster.state import StateWriter
+from partitions.copy.findings import Kind, difference
 from partitions.copy.model import CopiedGroup, CopiedOffset, pages
 from partitions.errors import ErrorCode
 
@@ -104,9 +105,7 @@ class GroupWriter:
             if topic_partition not in present:
                 changes[topic_partition] = GroupPosition(each.offset, each.metadata)
             elif present[topic_partition].offset != each.offset:
-                self._state.differs(
-                    f"group {group.name}: the offset in "
-                    f"{topic_partition.topic}-{topic_partition.partition} stays "
-                    f"{present[topic_partition].offset}; the source has {each.offset}"
-                )
+                where = f"{topic_partition.topic}-{topic_partition.partition}"
+                facts = {"offset": present[topic_partition].offset, "wanted": each.offset}
+                self._state.differs(difference(Kind.OFFSET_KEPT, group.name, where=where, **facts))
         await commit(self._client, group, changes)

@@ -39,6 +39,8 @@ class RegistryHistory:
     def __init__(self) -> None:
         self.state = RegistryState()
         self.ever: dict[Id, dict[tuple[str, int], SubjectVersion]] = {}
+        self.missed: list[tuple[str, int]] = []
+        """The subject versions of which only a tombstone was seen, and ignored."""
 
     def apply(self, record: Record, *, only_adds: bool = False) -> None:
         """Apply one record of the registry's topic. With `only_adds`, it is ignored unless it
@@ -48,6 +50,9 @@ class RegistryHistory:
             key = records.decode_key(record.key or b"")
             if key.keytype == "SCHEMA" and key.subject is not None and key.version is not None:
                 subject_version = key.subject, key.version
+        if only_adds and subject_version and record.value is None:
+            if not self.state.version(*subject_version):
+                self.missed.append(subject_version)
         if only_adds and (
             subject_version is None or record.value is None or self.state.version(*subject_version)
         ):

@@ -395,7 +395,7 @@ class ClusterSource:
             partial(self._read_one, leader, topic_partition),
             read_back(topic_partition, at),
             OffsetSpan(max(at.first, await self._offset(partition, offsets.EARLIEST)), at.offset),
-            is_compacted=self._topics[topic_partition.topic_id].tombstones_ms is not None,
+            is_compacted=self._topics[topic_partition.topic_id].is_compacted,
             source_end=partial(self._offset, partition, offsets.LATEST, committed=True),
         )
         return cause or at._replace(last_batch=last_batch)

@@ -52,6 +52,7 @@ from partitions.copy import entries
 from partitions.copy.cluster import describing, settings
 from partitions.copy.cluster.journal import INHERITED, MirrorJournal
 from partitions.copy.entries import ClusterEntry
+from partitions.copy.findings import Finding, Kind, difference
 from partitions.copy.in_use import InUse
 from partitions.copy.model import (
     AclBinding,
@@ -84,14 +85,14 @@ class StateWriter:
         journal: MirrorJournal | None,
         *,
         acting: Collection[str],
-        differs: Callable[[str], None],
+        differs: Callable[[Finding | str], None],
         in_use: Callable[[ClusterDescription, CopySubject], Awaitable[InUse]] | None = None,
     ) -> None:
         """Prepare to write to the cluster of `client`. `journal` is a mirror's record of what it
         has written, and None for a restore.
 
-        `acting` names the settings with side effects that may be copied. `differs` is called with a
-        message for each difference from the source. `in_use` is called before each change, to learn
+        `acting` names the settings with side effects that may be copied. `differs` is called with
+        each difference from the source. `in_use` is called before each change, to learn
         which settings, ACLs, quotas and users must stay as they are.
         """
         self.differs = differs
@@ -120,7 +121,7 @@ class StateWriter:
                 raise
             self.refusals += error.code not in HAS_MEMBERS
             why = "it has members here" if error.code in HAS_MEMBERS else error.reason
-            self.differs(f"{what}: not copied: {why} [{error.code.name}]")
+            self.differs(difference(Kind.REFUSED, what, reason=why, code=error.code.name))
 
     async def _reconcile(
         self,
@@ -153,7 +154,8 @@ class StateWriter:
         changes = {}
         for key, entry in wanted.items():
             if key not in equal and entry.name in foreign:
-                self.differs(entries.kept_text(foreign[entry.name], entry))
+                text = entries.kept_text(foreign[entry.name], entry)
+                self.differs(difference(Kind.VALUE_KEPT, entry.name, kept=text))
             elif key not in equal:
                 changes[key] = entry
         # Step 2: find the claimed keys that the source has removed. A setting that an earlier run
@@ -237,15 +239,15 @@ class StateWriter:
             return entries.of_settings({"": {key: value or "" for key, value in found.items()}})
 
         wanted = entries.of_settings(
-            {"": self._accepted("cluster", source.settings, broker_definition)}
+            {"": self.accepted("cluster", source.settings, broker_definition)}
         )
         if has_others and wanted:
             present = await read()
             for key, entry in list(wanted.items()):
                 if key not in present and entry.thing[1] not in self._acting:
-                    self.differs(
-                        f"{entry.name}={entry.value} is left out, because there are other topics"
-                    )
+                    setting = f"{entry.thing[1]}={entry.value}"
+                    why = f"{setting} is left out, because there are other topics"
+                    self.differs(difference(Kind.SETTING_LEFT_OUT, "cluster", reason=why))
                     del wanted[key]
         write = partial(self._write_settings, ConfigOwnerType.BROKER)
         await self._reconcile(source, CopySubject.SETTING, wanted, read, write)
@@ -257,7 +259,7 @@ class StateWriter:
             return entries.of_settings(await describing.group_settings(self._client))
 
         accepted = {
-            group.name: self._accepted(f"group {group.name}", group.settings, group_definition)
+            group.name: self.accepted(f"group {group.name}", group.settings, group_definition)
             for group in source.groups
         }
         write = partial(self._write_settings, ConfigOwnerType.GROUP)
@@ -265,12 +267,15 @@ class StateWriter:
             source, CopySubject.GROUP_SETTING, entries.of_settings(accepted), read, write
         )
 
-    def _accepted(
+    def accepted(
         self, what: str, given: Mapping[str, str], definition: Callable[[str], ConfigDef]
     ) -> dict[str, str]:
-        return settings.accepted(
-            given, definition, self._acting, lambda text: self.differs(f"{what}: {text}")
-        )
+        """Return the settings of `what` that may be copied, and report the others."""
+
+        def left_out(reason: str) -> None:
+            self.differs(difference(Kind.SETTING_LEFT_OUT, what, reason=reason))
+
+        return settings.accepted(given, definition, self._acting, left_out)
 
     async def _write_settings(
         self, kind: ConfigOwnerType, changes: list[Setting], removals: list[Setting]

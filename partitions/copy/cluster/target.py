@@ -35,6 +35,7 @@ from partitions.copy.cluster.groups import GroupWriter, Offsets
 from partitions.copy.cluster.journal import MirrorJournal
 from partitions.copy.cluster.state import StateWriter
 from partitions.copy.comparison import CopyComparison, compare
+from partitions.copy.findings import Finding, Kind, difference
 from partitions.copy.in_use import InUse
 from partitions.copy.model import (
     JOURNAL,
@@ -87,12 +88,10 @@ class ClusterTarget:
         - `restore` has a restore's arguments. They are stored in each topic's setting
           `import.source`, so that different restores of one topic are told apart.
         """
-        self.differences: dict[str, None] = {}
-        """An ordered set with a message for each way in which the target differs from the
-        source."""
+        self.differences: dict[str, Finding] = {}
+        """Each way in which the target differs from the source, by its message."""
         self._client = client
         self._replication_factor = replication_factor
-        self._acting = acting
         self._restore = restore
         self.state = StateWriter(
             client, journal, acting=acting, differs=self.differs, in_use=in_use
@@ -109,9 +108,11 @@ class ClusterTarget:
         self._delay_states: dict[SourcePartition, bytes] = {}
         self._starts: dict[SourcePartition, int] = {}
 
-    def differs(self, text: str) -> None:
-        """Record a message about a way in which the target differs from the source."""
-        self.differences[text] = None
+    def differs(self, found: Finding | str) -> None:
+        """Record a way in which the target differs from the source."""
+        if isinstance(found, str):
+            found = difference(Kind.UNEQUAL, text=found)
+        self.differences[str(found)] = found
 
     def copy_state(self, source: ClusterDescription, topic: SourceTopic) -> CopyState:
         """Return the marker for the copy of `topic`, which is stored in its setting
@@ -127,8 +128,8 @@ class ClusterTarget:
             for t in self._topics.values()
             if t.id in self._delay_topics and t.is_bound
         }
-        for text in await delay_topics.open_topics(self._client, names, targets):
-            self.differs(text)
+        for finding in await delay_topics.open_topics(self._client, names, targets):
+            self.differs(finding)
 
     async def compare(self, source: ClusterDescription) -> CopyComparison:
         """Describe the target cluster, and compare it with `source`."""
@@ -250,12 +251,8 @@ class ClusterTarget:
 
     def settings_of(self, topic: SourceTopic, defaults: Mapping[str, str]) -> dict[str, str]:
         """Return the settings for a topic's copy, and report those that are left out."""
-        return settings.accepted(
-            settings.of_topic(topic, defaults),
-            topic_definition,
-            self._acting,
-            lambda text: self.differs(f"topic {topic.name}: {text}"),
-        )
+        wanted = settings.of_topic(topic, defaults)
+        return self.state.accepted(f"topic {topic.name}", wanted, topic_definition)
 
     def replicas_of(self, topic: SourceTopic, brokers: int) -> int:
         """Return the replication factor for a topic's copy: the requested one, or else the
@@ -263,9 +260,9 @@ class ClusterTarget:
         if self._replication_factor is not None:
             return self._replication_factor
         if topic.replication_factor > brokers:
+            wanted = topic.replication_factor
             self.differs(
-                f"topic {topic.name}: the replication factor is {brokers} in place of "
-                f"{topic.replication_factor}, because there are no more brokers"
+                difference(Kind.FEWER_REPLICAS, topic.name, replicas=brokers, wanted=wanted)
             )
         return min(topic.replication_factor, brokers)
 

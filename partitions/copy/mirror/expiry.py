@@ -90,7 +90,7 @@ async def _may_expire(
         if segment.size > READ_BYTES_MAX or not await _read_on(target, at, segment, span.end):
             return True
     # After a trim or a compaction, the first segment may end anywhere.
-    is_unsure = segment.has_old_gaps and (span.start > 0 or copy.tombstones_ms is not None)
+    is_unsure = segment.has_old_gaps and (span.start > 0 or copy.is_compacted)
     return segment.expires or (segment.begins_expired and (is_unsure or segment.rolls_when_idle))
 
 

@@ -314,7 +314,7 @@ class MirrorTarget(ClusterTarget):
         now_ms, begun, doubts = self._client.network.wall_ms(), {}, {}
         for partition, chunk in chunks.items():
             topic, at = self._topics[partition.topic_id], positions[partition]
-            if topic.tombstones_ms is not None and at.offset == at.first:
+            if topic.is_compacted and at.offset == at.first:
                 begun[_key(partition)] = [str(at.since_ms), "0"]
             if may_lack_tombstones(topic, at, chunk, now_ms):
                 doubts[self._in_copy(partition)] = chunk.end

@@ -126,12 +126,12 @@ class Opening:
             if topic not in copies or delay_topic in self._unbound:
                 why = "its target is not promoted with it"
             if why:
-                self.differences.append(delay_topics.unbound_text(delay_topic, topic, why))
+                self.differences.append(str(delay_topics.unbound(delay_topic, topic, why)))
             else:
                 targets[delay_topic] = topic
         with self._unless_forced("retention may delete records that the source keeps", is_forced):
             await self._lift_retention(source, copies)
-        self.differences += await delay_topics.open_topics(self._target, copies, targets)
+        self.differences += map(str, await delay_topics.open_topics(self._target, copies, targets))
 
     async def _lift_retention(self, source: Client | None, states: Mapping[str, CopyState]) -> None:
         """Set `retention.ms` to -1 where it may at once delete records that the source keeps,
@@ -200,7 +200,7 @@ class Opening:
         has_state = self._has_state.get(delay_topic) if is_forced else delay_topic in self._exported
         if has_state or (has_state is None and await self._has_progress(delay_topic)):
             if is_forced:
-                self.differences.append(delay_topics.repeats_text(delay_topic, topic))
+                self.differences.append(str(delay_topics.repeats(delay_topic, topic)))
         elif has_state is None and not redelivers:
             return "it is not known which of them have arrived already"
         else:
@@ -233,7 +233,7 @@ class Opening:
         so none is lost.
         """
         if redelivers or is_forced:
-            self.differences.append(delay_topics.stateless_text(delay_topic, redelivers=redelivers))
+            self.differences.append(str(delay_topics.stateless(delay_topic, redelivers=redelivers)))
         if not redelivers:
             partitions = self._topic_partitions(delay_topic)
             ends = await offsets.list_offsets(

@@ -255,7 +255,7 @@ class Promotion:
                 partial(read_chunk, source, topic_partition),
                 partial(read_chunk, self._target, topic_partition),
                 span,
-                is_compacted=topic.tombstones_ms is not None,
+                is_compacted=topic.is_compacted,
                 source_end=source_end,
             )
         except KafkaError:  # Records that cannot be decoded are copied, but not compared.
@@ -266,7 +266,7 @@ class Promotion:
 def _of_delay_topics(now: MirrorStatus) -> list[str]:
     assert now.description is not None
     return [
-        delay_topics.repeats_text(topic.name, topic.delay_target)
+        str(delay_topics.repeats(topic.name, topic.delay_target))
         for topic in now.description.topics
         if topic.may_repeat
     ]

@@ -10,6 +10,7 @@ from partitions.copy.backup import layout, plan
 from partitions.copy.backup.cycles import BackupCycles
 from partitions.copy.backup.files import FileWriter
 from partitions.copy.backup.restore import BackupRestore
+from partitions.copy.backup.saved_schemas import SavedSchemas
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.cluster import describing, schemas, settings
 from partitions.copy.cluster.source import ClusterSource
@@ -62,7 +63,7 @@ MUTANTS = [
     (plan._partition, "max(start, held.source_end_min)", "start", "a_time_cuts"),
     (BackupRestore._check_names, "topic.name in present", "False", "nothing_is_overwritten"),
     (BackupRestore._with_settings, "not await", "True or await", "old_records"),
-    (BackupRestore._history, "is_later and", "False and", "a_time_keeps"),
+    (SavedSchemas._replay, "only_adds=is_later", "only_adds=False", "a_time_keeps"),
     (BackupRestore._begun_with, "and copy_state.restore", "and False", "an_interrupted_restore"),
     (schemas.Additions.check, "not is_same(first, each.schema)", "False", "schemas_are_added"),
     (BackupRestore._plan_schemas, "history.clashes_with(self._registry)", "False", "the_id_of"),

@@ -149,6 +149,17 @@ def test_a_restore_names_the_delay_topic_of_a_topic_that_it_brings_back():
     assert site.run(values(site.old, "mails")) == [b"done", b"waits"]
 
 
+def test_a_renamed_copy_gets_the_waiting_records_by_the_advice():
+    site = DelaySite()
+    site.run(site.backup())
+    (found,) = site.run(site.restore(topics={"mails": "other"})).findings
+    assert (found.subject, found.is_difference) == ("reminders", False)
+    ((_, topic, _, setting),) = found.cures
+    options = RestoreOptions(settings=dict([setting.split("=")]))
+    site.run(site.restore(topics=dict([topic.split("=")]), options=options))
+    assert site.arrived("other") == [b"done", b"waits"]
+
+
 def test_a_restore_says_that_a_delay_topic_had_lost_its_target_before():
     site = DelaySite()
     site.run(site.old.delete_topic("mails"))

@@ -54,7 +54,7 @@ async def old_topic(site, settings, is_lifted, is_nightly=False, **choice):
     assert (await settings_of(site.new, "fresh"))["retention.ms"] == str(10 * HOUR_MS)
     await site.sleep(6 * SECOND_US)
     differences = (await site.restore(**choice)).differences
-    drill = f"a drill can keep the value with `restore --config retention.ms={10 * HOUR_MS}`"
+    drill = f"can keep the value with `--topic t --config retention.ms={10 * HOUR_MS}`"
     assert [drill in each for each in differences] == [True] * is_lifted
     own = RestoreOptions(settings={"retention.ms": str(10 * HOUR_MS)})
     kept = await site.restore(topics={"t": "kept"}, options=own)

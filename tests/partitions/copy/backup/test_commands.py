@@ -348,7 +348,9 @@ async def test_a_retained_object_stops_the_removal_of_no_other(site):
 async def test_a_point_that_leaves_out_every_topic_is_an_accident(site):
     good = await point(site)
     await point(site, topics=["mistyped"])
-    with pytest.raises(CopyRefused, match=f"no records, because the newest.*--time {iso(good)}"):
+    with pytest.raises(
+        CopyRefused, match=f"no records, because .*(left|leaves) out.*--time {iso(good)}"
+    ):
         await site.restore()
 
 

@@ -8,8 +8,11 @@ from __future__ import annotations
 import gzip
 import json
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from partitions.records import iter_records, split_batches
+
+SCHEMAS = "_schemas"
 
 
 @dataclass
@@ -56,6 +59,18 @@ class Topic:
 class Moment:
     time_ms: int
     topics: dict
+    schemas: frozenset
+    access: frozenset
+    """The principals that an ACL allows something, and the names of the users."""
+
+
+@dataclass(frozen=True)
+class Schema:
+    subject: str
+    version: int
+    id: int
+    offset: int
+    """That of its record in the registry's topic."""
 
 
 def is_compacted(settings):
@@ -65,12 +80,15 @@ def is_compacted(settings):
 class Point:
     """A recovery point, as it is stored."""
 
-    def __init__(self, key, objects):
+    def __init__(self, key, objects, is_mistake):
         content = json.loads(gzip.decompress(objects[key]))
         survey = content["survey"]
         self.key = key
         self.time_ms = survey["taken_ms"]
         self.topics = {topic["id"]: topic for topic in survey["topics"]}
+        self.left_out = survey["left_out"]
+        self.is_mistake = is_mistake
+        """Whether topics are left out by `--topic`, and not on purpose by `--exclude`."""
         self.offsets = {
             (each["topic_id"], group["name"], each["partition"]): each["offset"]
             for group in survey["groups"]
@@ -84,6 +102,13 @@ class Point:
                     stored = _offsets_in(f"records/{topic_id}/{number}_{generation}/", objects)
                     inside = stored.intersection(range(span["start"], span["end"]))
                     self.records[topic_id] |= {(number, offset) for offset in inside}
+
+    def has_schema(self, schema):
+        own = [id for id, topic in self.topics.items() if topic["name"] == SCHEMAS]
+        return any((0, schema.offset) in self.records[id] for id in own)
+
+    def names(self):
+        return {topic["name"] for topic in self.topics.values()} - {SCHEMAS}
 
     def settings(self, topic):
         return self.topics[topic.id]["inherited"] | self.topics[topic.id]["settings"]
@@ -104,19 +129,46 @@ def _offsets_in(folder, objects):
 
 
 class Expectation:
-    """What a restore to one moment must bring. `points` are those that no prune has removed."""
+    """What a restore to one moment must bring. `points` are those that no prune has removed.
 
-    def __init__(self, moment, points, pruned, *, all_records):
+    With a topic's `name`, the points that have left it out do not count.
+    """
+
+    def __init__(self, moment, points, pruned, *, all_records, name=None):
         self.moment = moment
+        self.is_listed = any(each.time_ms == moment.time_ms for each in points)
+        self.about = partial(Expectation, moment, points, pruned, all_records=all_records)
+        points = [each for each in points if name not in each.left_out]
         earlier = [each for each in points if each.time_ms <= moment.time_ms]
         self.before = earlier[-1] if earlier else None
-        self.is_listed = bool(earlier) and self.before.time_ms == moment.time_ms
         later = [] if self.is_listed else points[len(earlier) :]
         self.after = later[0] if later else None
         self.neighbours = earlier[-1:] + later[:1]
         self._all_records = all_records
         self._suppliers = earlier[-1:] if self.is_listed and not all_records else earlier + later
         self._witnesses = (pruned if all_records else []) + earlier + later[:1]
+
+    def schemas(self):
+        """Return the schemas that the source had, and that a point around the time holds."""
+        return {e for e in self.moment.schemas if any(p.has_schema(e) for p in self.neighbours)}
+
+    def has_older_records(self):
+        """Return whether an earlier point has a record that the last one before the time lacks."""
+        return any(
+            own - self.before.records.get(topic_id, own)
+            for point in self._witnesses
+            if point.time_ms < self.before.time_ms
+            for topic_id, own in point.records.items()
+        )
+
+    def is_new(self, group):
+        """Return whether the earlier point has no offset at all of a group."""
+        return all(name != group for _, name, _ in self.before.offsets)
+
+    def may_skip(self, topic, group, partition):
+        """Return whether the points leave a doubt about a group's offset in a partition."""
+        seen = [each.offsets.get((topic.id, group, partition)) for each in self.neighbours]
+        return not self.before or seen[0] is None or (seen[-1] is not None and seen[-1] < seen[0])
 
     def is_table(self, topic):
         """Return whether the topic was always compacted, as far as any backup has seen."""

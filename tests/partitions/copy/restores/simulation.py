@@ -8,31 +8,45 @@ With one seed, it prints each step and each message.
 from __future__ import annotations
 
 import gc
-import re
 import sys
 from collections import Counter
 from dataclasses import dataclass, field, replace
-from itertools import count
+from itertools import count, pairwise
 from random import Random
 from unittest.mock import AsyncMock, patch
 
 from metadata.input.dates import iso
-from partitions.client import TopicPartition, topics
-from partitions.client.groups import resets
+from partitions.client import configs, topics
+from partitions.client.groups import progress
 from partitions.client.groups.descriptions import GroupProtocol
+from partitions.client.groups.resets import Goal
 from partitions.client.groups.share_consumer import ShareConsumer
 from partitions.copy import copier
+from partitions.copy.backup import encryption
+from partitions.copy.backup.plan import NoRecords
 from partitions.copy.backup.restore import RestoreOptions
-from partitions.copy.cluster import describing
+from partitions.copy.cluster import describing, schemas
 from partitions.copy.cluster import source as cluster_source
+from partitions.copy.findings import Kind, cure_text
 from partitions.copy.model import CopyRefused
 from partitions.testing import network
 from partitions.testing.logs import quiet_logs
-from partitions.testing.reading import bounds, visible
+from partitions.testing.reading import visible
+from partitions.tools.admin import groups
 from raftlog.testing import reactor
-from tests.partitions.copy.kit import SECOND_US, Site, committed
-from tests.partitions.copy.restores.model import Expectation, is_compacted
-from tests.partitions.copy.restores.source import GROUPS, HOUR_MS, SHARE, Source, clean, skip_time
+from tests.partitions.copy.kit import SECOND_US, Site, committed, secret
+from tests.partitions.copy.restores.model import SCHEMAS, Expectation, is_compacted
+from tests.partitions.copy.restores.source import (
+    GROUPS,
+    HOUR_MS,
+    NAMES,
+    PASSPHRASE,
+    SHARE,
+    Source,
+    clean,
+    skip_time,
+)
+from tests.partitions.copy.stories import ACLS_ON
 
 RESTORES = 3
 ADVICE_MAX = 12
@@ -48,11 +62,11 @@ BROKERS = {
     "transaction.state.log.num.partitions": "1",
     "share.coordinator.state.topic.num.partitions": "1",
 }
-ROUTINE = re.compile(
-    "the backup only reaches|the first recovery point is of|delivery counts are not kept"
-    "|is compacted: a value that was replaced"
-)
+ROUTINE = {Kind.BACKUP_ENDS, Kind.BACKUP_BEGINS, Kind.COUNTS_RESTART, Kind.COMPACTED}
+ROUTINE |= {Kind.ACL_REVOKED, Kind.USER_REVOKED, Kind.ENTRY_CHANGED, Kind.NOT_SELECTED, Kind.AS_OF}
 """The notices that a life without accidents may get."""
+GROUP = configs.ConfigOwnerType.GROUP
+SHARE_RESET = "share.auto.offset.reset"
 
 
 @dataclass(frozen=True)
@@ -74,14 +88,14 @@ class Restored:
 @dataclass
 class Outcome:
     command: Command
-    errors: list
-    """The messages that come with an exit code other than 0."""
-    notices: list = field(default_factory=list)
+    findings: list
     topics: dict = field(default_factory=dict)
     """By their names in the source."""
+    is_refused: bool = False
 
     def about(self, name):
-        return [text for text in self.errors + self.notices if name in text]
+        names = name, self.topics[name].name if name in self.topics else name
+        return [each for each in self.findings if each.subject in names]
 
     def records(self, topic):
         restored = self.topics.get(topic.name)
@@ -91,7 +105,7 @@ class Outcome:
 class Run:
     def __init__(self, seed, is_verbose=False):
         self.random = Random(f"restores/{seed}")
-        self.site = Site(seed, settings=BROKERS)
+        self.site = Site(seed, settings=BROKERS | ACLS_ON)
         self.source = Source(self.site, self.random, self.log)
         self.counts = Counter()
         self._is_verbose = is_verbose
@@ -109,6 +123,13 @@ class Run:
             await self._check(await self._restore(command), expected)
             while self._created and number < RESTORES - 1:
                 await topics.delete(self.site.new, self._created.pop())
+            if await self._has_registry():
+                await self.site.configure(SCHEMAS, {"cleanup.policy": "delete"}, self.site.new)
+                await topics.delete(self.site.new, SCHEMAS)
+            await configs.alter(self.site.new, GROUP, {SHARE: {SHARE_RESET: None}})
+
+    async def _has_registry(self):
+        return any(each.name == SCHEMAS for each in (await self.site.new.metadata()).topics)
 
     def _draw(self, is_whole):
         random = self.random
@@ -122,7 +143,8 @@ class Run:
         )
         all_records = random.random() < 0.4
         expected = Expectation(moment, [each for each, _ in kept], pruned, all_records=all_records)
-        names = {topic["name"] for each in expected.neighbours for topic in each.topics.values()}
+        views = {name: expected.about(name=name) if expected.before else expected for name in NAMES}
+        names = {n for n, view in views.items() if any(n in e.names() for e in view.neighbours)}
         time_ms = None if moment is listed[-1] else moment.time_ms
         return Command(time_ms, all_records, () if is_whole else tuple(sorted(names))), expected
 
@@ -140,18 +162,23 @@ class Run:
                 topics=names,
                 time_ms=command.time_ms,
                 all_records=command.all_records,
-                options=RestoreOptions(settings=dict(command.settings)),
+                options=RestoreOptions(
+                    settings=dict(command.settings), passphrase=secret(PASSPHRASE)
+                ),
             )
         except CopyRefused as error:
             self.log("refused:", error)
-            return Outcome(command, [str(error)])
+            losses = [error.loss] if isinstance(error, NoRecords) else []
+            return Outcome(command, losses, is_refused=True)
         assert not done.faults, done.faults
-        # Only the prune can name a switch to compaction whose recovery points it removes.
-        earlier = self.source.prune_advice if command.all_records and not command.settings else []
-        outcome = Outcome(command, done.differences, done.plan.notices + earlier)
-        self.log("differences:", outcome.errors, "notices:", outcome.notices)
+        outcome = Outcome(command, done.findings)
+        for each in done.findings:
+            self.log("differs:" if each.is_difference else "notice:", each)
+            assert all(cure_text(cure) in str(each) for cure in each.cures), "a cure is not printed"
         await clean(self.site.target)
         for topic in done.plan.description.topics:
+            if topic.name == SCHEMAS:
+                continue
             self._created.append(topic.name)
             restored = Restored(topic.name, topic.id, len(topic.partitions))
             restored.records = await self._read(restored)
@@ -171,63 +198,149 @@ class Run:
         return found
 
     def _advice(self, outcome, name):
-        """Yield the commands that the messages about a topic suggest.
+        """Yield the restores that the findings about a topic suggest, also by naming two points.
 
-        Options in backticks belong together. Each is added to the command that was run.
+        The options of a cure are added to the command that was run.
         """
         times = {iso(point.time_ms): point.time_ms for point, _ in self.source.points.values()}
-        option = r"--all-records|--(?:time|topic|config) [^\s`;,]+"
-        for text in outcome.about(name):
-            for advice in re.findall(f"`.*?`|{option}", text):
-                if advice.startswith("`quorate"):
-                    continue
-                command = outcome.command
-                for flag, _, value in (each.partition(" ") for each in re.findall(option, advice)):
-                    if flag == "--time":
-                        command = replace(command, time_ms=times[value])
-                    elif flag == "--topic":
-                        command = replace(command, topics=(value.partition("=")[0],))
-                    elif flag == "--config":
-                        setting = tuple(value.split("="))
-                        command = replace(command, settings=(*command.settings, setting))
-                    else:
-                        command = replace(command, all_records=True)
-                yield command
+        cures = self._prune_advice(outcome, name)
+        for each in outcome.about(name):
+            cures += [cure for cure in each.cures if cure[0] != "quorate"]
+            cures += [
+                ("--time", each.facts[key]) for key in ("earlier", "later") if key in each.facts
+            ]
+        for cure in cures:
+            command, words = outcome.command, iter(cure)
+            for flag in words:
+                if flag == "--time":
+                    command = replace(command, time_ms=times[next(words)])
+                elif flag == "--topic":
+                    command = replace(command, topics=(next(words).partition("=")[0],))
+                elif flag == "--config":
+                    setting = tuple(next(words).split("="))
+                    command = replace(command, settings=(*command.settings, setting))
+                else:
+                    assert flag == "--all-records"
+                    command = replace(command, all_records=True)
+            yield command
+
+    def _prune_advice(self, outcome, name):
+        """Only the prune can name a switch to compaction whose recovery points it removes."""
+        applies = outcome.command.all_records and not outcome.command.settings
+        return [cure for cure in self.source.prune_advice if applies and cure[1] == name]
+
+    async def _run(self, cure):
+        """Do exactly what a printed command does."""
+        _, noun, verb, name, *rest = cure
+        if (noun, verb) == ("topic", "alter"):
+            settings = dict(
+                value.split("=") for flag, value in pairwise(rest) if flag == "--config"
+            )
+            await self.site.configure(name, settings, self.site.new)
+        elif (noun, verb) == ("config", "set"):
+            await configs.alter(self.site.new, GROUP, {rest[1]: dict([name.split("=")])})
+        else:
+            assert (noun, verb) == ("group", "reset-offsets") and "--to-earliest" in rest
+            await groups.reset(
+                self.site.new, name, _partitions_in(cure), Goal("earliest"), "--execute" in rest
+            )
 
     # --- checks
 
-    async def _check(self, outcome, expected):
-        if self.source.is_calm and expected.before:
-            self._check_silence(outcome)
-        for topic in expected.moment.topics.values():
+    async def _check(self, outcome, overall):
+        if self.source.is_calm and overall.before:
+            self._check_silence(outcome, overall)
+        self._check_access(outcome, overall)
+        await self._check_schemas(outcome, overall)
+        await self._reset_groups(outcome, overall)
+        for topic in overall.moment.topics.values():
+            if self._is_dropped_on_request(outcome, overall, topic):
+                continue
+            expected = overall.about(name=topic.name)
             self._check_identity(outcome, expected, topic)
             self._check_end(outcome, expected, topic)
             await self._check_records(outcome, expected, topic)
             await self._check_other_topics(outcome, expected, topic)
             for group in GROUPS:
                 await self._check_group(outcome, expected, topic, group)
-        await self._check_next_days(outcome, expected)
+        await self._check_next_days(outcome, overall)
 
-    def _check_silence(self, outcome):
+    def _check_silence(self, outcome, overall):
         self.counts["restores without accidents"] += 1
-        unusual = [text for text in outcome.notices if not ROUTINE.search(text)]
-        assert not outcome.errors + unusual, f"false alarm: {outcome.errors + unusual}"
+        # The source's cleaner also runs by itself, and then a full backup has fewer records.
+        routine = ROUTINE | ({Kind.OLDER_COPY} if overall.has_older_records() else set())
+        unusual = [
+            str(each)
+            for each in outcome.findings
+            if each.is_difference or not (each.kind in routine or each.subject.startswith("debug-"))
+        ]
+        assert not unusual and not outcome.is_refused, f"false alarm: {unusual}"
+
+    def _check_access(self, outcome, expected):
+        if outcome.command.topics or outcome.is_refused or len(expected.neighbours) < 2:
+            return
+        before, after = [self.source.points[each.key][1].access for each in expected.neighbours]
+        kinds = Kind.ACL_REVOKED, Kind.USER_REVOKED
+        named = [each.subject.split() for each in outcome.findings if each.kind in kinds]
+        found = {name for name in before | after if any(name in words for words in named)}
+        assert found == before - after, f"access is back in silence: {before - after}, not {found}"
+        self.counts["revoked access"] += len(found)
+
+    async def _check_schemas(self, outcome, expected):
+        if outcome.is_refused:
+            return
+        wanted = {(each.subject, each.version, each.id) for each in expected.schemas()}
+        if outcome.command.topics:
+            # A topic that was deleted between the points gets the schemas of the earlier one.
+            present = {topic.id for topic in expected.moment.topics.values()}
+            kept = present.intersection(expected.neighbours[-1].topics)
+            names = {f"{n}-value": t.name for n, t in outcome.topics.items() if t.source_id in kept}
+            wanted = {(f"{names[s]}-value", *rest) for s, *rest in wanted if s in names}
+        found = set()
+        if await self._has_registry():
+            subjects = (await schemas.read_registry(self.site.new)).subjects.values()
+            found = {(v.subject, v.number, v.schema.id) for own in subjects for v in own.values()}
+        assert wanted <= found, f"schemas are missing: {wanted - found}"
+        self.counts["schemas"] += len(wanted)
+        if expected.before and not outcome.command.topics:
+            earlier = self.source.points[expected.before.key][1].schemas
+            newest = max([each.id for each in earlier], default=0)
+            back = {id for _, _, id in found if id <= newest} - {each.id for each in earlier}
+            assert not back, f"deleted schemas are back: {back}"
+
+    def _is_dropped_on_request(self, outcome, overall, topic):
+        """A notice is enough for a left-out topic, unless `--topic` dropped it from the backup."""
+        leaving = [each for each in overall.neighbours if topic.name in each.left_out]
+        if not leaving or topic.name in outcome.topics:
+            return False
+        self.counts["left-out topics"] += 1
+        before = overall.about(name=topic.name).before
+        if leaving[0].is_mistake and before and topic.id in before.topics:
+            return False
+        if not outcome.command.topics and not outcome.is_refused:
+            assert outcome.about(topic.name), f"a topic is left out in silence: {topic.name}"
+        return True
 
     def _check_identity(self, outcome, expected, topic):
         restored = outcome.topics.get(topic.name)
         is_saved = any(topic.id in each.topics for each in expected.neighbours)
         if restored and restored.source_id != topic.id and is_saved:
             self.counts["deleted topics"] += 1
-            times = [f"--time {iso(each.time_ms)}" for each in expected.neighbours]
             assert any(
-                all(word in text for word in (topic.name, *times)) for text in outcome.errors
+                each.is_difference and ("--topic", topic.id) in each.cures
+                for each in outcome.about(topic.name)
             ), f"a deleted topic is back: {topic.name}"
 
     def _check_end(self, outcome, expected, topic):
         found = outcome.records(topic)
         late = {e for e in found - {*topic.written} if e.timestamp > expected.moment.time_ms}
         assert not late, f"later records are back: {topic.name} {late}"
-        if expected.is_listed and outcome.command.time_ms and not outcome.command.all_records:
+        if (
+            found
+            and expected.is_listed
+            and outcome.command.time_ms
+            and not outcome.command.all_records
+        ):
             surplus = {each.position for each in found} - expected.before.records[topic.id]
             assert not surplus, f"a listed time gives more than its point: {topic.name} {surplus}"
 
@@ -239,10 +352,12 @@ class Run:
             return
         seen = [p.settings(topic) for p, _ in self.source.points.values() if topic.id in p.topics]
         # What compaction removes may be a mere notice, because it may be intended.
-        said = outcome.errors + (outcome.notices if any(map(is_compacted, seen)) else [])
-        assert any(topic.name in text for text in said), (
-            f"records are missing in silence: {topic.name} {missing}"
-        )
+        said = [
+            each for each in outcome.about(topic.name) if each.is_difference or outcome.is_refused
+        ]
+        if any(map(is_compacted, seen)):
+            said += outcome.about(topic.name) + self._prune_advice(outcome, topic.name)
+        assert said, f"records are missing in silence: {topic.name} {missing}"
         waiting = list(self._advice(outcome, topic.name))
         tried = set()
         while missing and waiting and len(tried) < ADVICE_MAX:
@@ -276,19 +391,28 @@ class Run:
             return
         self.counts["groups"] += 1
         restored = outcome.topics[topic.name]
-        said = outcome.errors if expected.before else outcome.notices
-        words = [group, "quorate group reset-offsets", restored.name if expected.before else ""]
-        if any(all(word in text for word in words) for text in said):
-            self.counts["groups reset by advice"] += 1
-            await self._reset_to_earliest(group, restored)
         skipped = unfinished - await self._read_on(group, restored)
         assert not skipped, f"a group skips records: {group} in {topic.name} {skipped}"
 
-    async def _reset_to_earliest(self, group, restored):
-        partitions = [TopicPartition(restored.name, n) for n in range(restored.partitions)]
-        starts = {each: (await bounds(self.site.new, *each))[0] for each in partitions}
-        protocol = GroupProtocol.SHARE if group == SHARE else GroupProtocol.CLASSIC
-        await resets.set_offsets(self.site.new, group, protocol, starts)
+    async def _reset_groups(self, outcome, expected):
+        """Run the advice of differences. A notice only counts for a consumer group that is new."""
+        by_name = {each.name: each.source_id for each in outcome.topics.values()}
+        for finding in outcome.findings:
+            group = finding.subject
+            if group not in GROUPS or not finding.cures:
+                continue
+            if (
+                finding.is_difference
+                or not expected.before
+                or (group != SHARE and expected.is_new(group))
+            ):
+                self.counts["groups reset by advice"] += 1
+                await self._run(finding.cures[0])
+            for name, numbers in _partitions_in(finding.cures[0]):
+                topic = self.source.topics_ever[by_name[name]]
+                view = expected.about(name=topic.name)
+                for number in numbers or range(outcome.topics[topic.name].partitions):
+                    assert view.may_skip(topic, group, number), f"advice resets too much: {finding}"
 
     async def _read_on(self, group, restored):
         """Return the positions that a group reads. Without an offset, it starts at the end."""
@@ -306,27 +430,28 @@ class Run:
         while empty_fetches < 2:
             messages = await consumer.fetch(500, 0.05)
             found |= {(each.source.partition, each.record.offset) for each in messages}
-            empty_fetches += not messages
+            # The first fetches of a new group are empty, until its start offsets are stored.
+            begun = await progress.positions(self.site.new, group, GroupProtocol.SHARE)
+            empty_fetches += not messages and any(at.topic == restored.name for at in begun)
         await consumer.close()
         return found
 
-    async def _check_next_days(self, outcome, expected):
+    async def _check_next_days(self, outcome, overall):
         """Retention goes on to keep what it would have kept in the source."""
         lasting = [
             topic
-            for topic in expected.moment.topics.values()
+            for topic in overall.moment.topics.values()
             if outcome.records(topic) and not is_compacted(topic.settings)
             if any(
                 topic.id in each.topics and topic.settings.items() <= each.settings(topic).items()
-                for each in expected.neighbours
+                for each in overall.about(name=topic.name).neighbours
             )
         ]
         if not lasting:
             return
-        for text in outcome.errors:
-            for name, options in re.findall(r"keep them.*`quorate topic alter (\S+)(.*?)`", text):
-                settings = dict(re.findall(r"--config (\S+)=(\S+)", options))
-                await self.site.configure(name, settings, self.site.new)
+        for each in outcome.findings:
+            if each.is_difference and each.kind is Kind.DELETES_SOONER:
+                await self._run(each.cures[0])
         skip_time(self.random.choice([20, 90]) * HOUR_MS)
         await clean(self.site.target)
         for topic in lasting:
@@ -335,6 +460,14 @@ class Run:
                 lost = {each for each in lost if each.timestamp + kept_ms > self.site.now_ms()}
             if topic.settings["retention.bytes"] == "-1":
                 assert not lost, f"a former retention deletes records: {topic.name} {lost}"
+
+
+def _partitions_in(cure):
+    values = [value.partition(":") for flag, value in pairwise(cure) if flag == "--topic"]
+    return [
+        groups.PartitionSelection(name, tuple(map(int, filter(None, numbers.split(",")))))
+        for name, _, numbers in values
+    ]
 
 
 def run_seed(seed, is_verbose=False):
@@ -346,6 +479,7 @@ def run_seed(seed, is_verbose=False):
         patch.object(cluster_source, "PARTITION_BYTES", 200),
         patch.object(copier, "READ_BYTES", 70 if seed % 3 == 0 else 2000),
         patch.object(copier, "COPY_S", 0),
+        patch.object(encryption, "COST", {"n": 2, "r": 1, "p": 1}),
         # No life has cluster-wide settings, and describing them takes a sixth of the time.
         patch.object(describing, "cluster_settings", AsyncMock(return_value={})),
     ):

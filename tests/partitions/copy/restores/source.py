@@ -4,10 +4,20 @@ from __future__ import annotations
 
 from collections import Counter
 from contextlib import suppress
+from dataclasses import replace
 from itertools import count
 
+from metadata.cluster.acls import Acl, AclFilter
 from partitions import wire
-from partitions.client import CoordinatorDestination, TopicPartition, offsets, topics
+from partitions.client import (
+    CONTROLLER,
+    CoordinatorDestination,
+    TopicPartition,
+    acls,
+    offsets,
+    topics,
+    users,
+)
 from partitions.client.groups import resets, share_consumer
 from partitions.client.groups.descriptions import GroupProtocol
 from partitions.copy.backup import pruning
@@ -15,7 +25,15 @@ from partitions.records import Record
 from partitions.testing import network
 from partitions.testing.reading import bounds, visible
 from raftlog.testing import reactor
-from tests.partitions.copy.restores.model import Moment, Point, Topic, Transaction, Written
+from tests.partitions.copy.restores.model import (
+    SCHEMAS,
+    Moment,
+    Point,
+    Schema,
+    Topic,
+    Transaction,
+    Written,
+)
 
 HOUR_MS = 3_600_000
 NAMES = ("orders", "prices", "events")
@@ -28,6 +46,7 @@ SETTINGS = {
     "delete.retention.ms": [str(HOUR_MS), str(24 * HOUR_MS), str(10_000 * HOUR_MS)],
     "max.message.bytes": ["100000", "200000"],
 }
+PASSPHRASE = "secret"
 EAGER_CLEANER = {"segment.ms": "1000", "min.cleanable.dirty.ratio": "0"}
 
 
@@ -63,6 +82,9 @@ class Source:
         """Whether this life has no accidents."""
         self.topics = {}
         self.topics_ever = {}
+        self.schemas = set()
+        self.schemas_ever = []
+        self.access = set()
         self.moments = []
         self.points = {}
         """Each recovery point that was ever written, with the moment at which it was taken."""
@@ -71,7 +93,7 @@ class Source:
         self._producer = site.source.transactional_producer("p", timeout_ms=2**31 - 1)
         self._transaction = Transaction()
         self._sequences = Counter()
-        self._follower = site.process().backup()
+        self._follower = site.process().backup(passphrase=PASSPHRASE)
         self._groups = random.sample(GROUPS, 2)
 
     async def live(self):
@@ -83,6 +105,8 @@ class Source:
             await self._found(group)
         steps = {self.write: 8, self.transact: 2, self.end_transaction: 2, self.consume: 3}
         steps |= {self.nightly: 2, self.follow: 1.5, self.interrupted: 0.5, self.prune: 0.5}
+        ordinary = [self.peek, self.register, self.change_access, self.excluding]
+        steps |= dict.fromkeys(random.sample(ordinary, 2), 1.5)
         if self.is_calm:
             # A fresh copy after a compaction loses values.
             steps[random.choice([self.full, self.housekeeping])] = 2
@@ -90,9 +114,11 @@ class Source:
             others = [self.create, self.delete, self.recreate, self.widen, self.trim, self.full]
             others += [self.configure, self.switch_policy, self.rewind, self.forget]
             steps |= dict.fromkeys([self.housekeeping, *random.sample(others, 4)], 2)
+            steps |= random.choice([{}, {self.only_one: 3}, {self.register: 2, self.unregister: 2}])
         drawn = random.choices(list(steps), list(steps.values()), k=random.randint(12, 30))
         ending = [self.end_transaction] if self.is_calm or random.random() < 0.7 else []
-        for step in [self.write, self.write, self.nightly, *drawn, *ending, self.nightly]:
+        opening = [step for step in (self.change_access, self.register) if step in steps] * 2
+        for step in [*opening, self.write, self.write, self.nightly, *drawn, *ending, self.nightly]:
             await self._take(step)
 
     async def _take(self, step):
@@ -102,7 +128,8 @@ class Source:
         skip_time(5)
 
     def _now(self):
-        return Moment(self.site.now_ms(), {n: t.snapshot() for n, t in self.topics.items()})
+        topics = {name: topic.snapshot() for name, topic in self.topics.items()}
+        return Moment(self.site.now_ms(), topics, frozenset(self.schemas), frozenset(self.access))
 
     def _topic(self):
         return self.random.choice(list(self.topics.values()))
@@ -237,6 +264,55 @@ class Source:
                 topic.deleted |= {each for each in topic.written if each.position in gone}
         return {t.name: sorted(e.position for e in t.deleted) for t in self.topics.values()}
 
+    # --- schemas and access
+
+    async def register(self):
+        if not self.schemas_ever:
+            lasting = {"delete.retention.ms": SETTINGS["delete.retention.ms"][-1]}
+            await self.site.topic(
+                SCHEMAS, 1, {"cleanup.policy": "compact"} | lasting | EAGER_CLEANER
+            )
+        subject, number = f"{self._topic().name}-value", len(self.schemas_ever) + 1
+        version = 1 + sum(each.subject == subject for each in self.schemas_ever)
+        schema = Schema(subject, version, number, (await bounds(self.site.old, SCHEMAS))[1])
+        text = f'{{"type":"fixed","name":"f","size":{number}}}'
+        await self.site.register(subject, version, number, text)
+        self.schemas.add(schema)
+        self.schemas_ever.append(schema)
+        return schema
+
+    async def unregister(self):
+        """Delete a version for good. Often it is compacted away, and copied anew, at once."""
+        if not self.schemas:
+            return None
+        schema = self.random.choice([each for each in self.schemas_ever if each in self.schemas])
+        await self.site.register(schema.subject, schema.version, schema.id, None)
+        self.schemas.remove(schema)
+        if self.random.random() < 0.5:
+            await self._take(self.housekeeping)
+            await self.full()
+        return schema
+
+    async def change_access(self):
+        """Grant or revoke an ACL, or create or delete a user."""
+        name = self.random.choice(["User:ann", "bob"])
+        rule = (2, "orders", 3, name, "*", 3, 3)
+        scram = wire.alter_user_scram_credentials
+        self.access ^= {name}
+        if name == "bob" and name in self.access:
+            credential = users.Credential(name, 1, 4096, *[bytes(32)] * 3)
+            await users.import_credentials(self.site.old, [credential])
+            return self.access
+        if name == "bob":
+            deletion = scram.ScramCredentialDeletion(name=name, mechanism=1)
+            request = scram.AlterUserScramCredentialsRequest(deletions=[deletion])
+        elif name in self.access:
+            request = acls.create_request([Acl(*rule)])
+        else:
+            request = acls.delete_request([AclFilter(*rule)])
+        await self.site.old.request(CONTROLLER, request)
+        return self.access
+
     # --- groups
 
     async def _found(self, group):
@@ -259,6 +335,14 @@ class Source:
         start, end = await bounds(self.site.old, topic.name, number)
         offset = max(topic.offsets.get((group, number), 0), start, end - self.random.randrange(3))
         return await self._commit(group, topic, number, offset)
+
+    async def peek(self):
+        """Somebody reads a partition once, with a group id that is never used again."""
+        topic, number = self._partition()
+        _, end = await bounds(self.site.old, topic.name, number)
+        group = f"debug-{next(self._numbers)}"
+        await offsets.commit(self.site.old, group, {TopicPartition(topic.name, number): end})
+        return group, topic.name, number
 
     async def rewind(self):
         topic = self._topic()
@@ -298,10 +382,20 @@ class Source:
         process = self.site.process()
         if self.random.random() < 0.3:
             process.before["FETCH"] = lambda: self._take(self.write)
-        return await self._noting_points(process.backup().cycle())
+        return await self._noting_points(process.backup(passphrase=PASSPHRASE).cycle())
 
     async def full(self):
-        return await self._noting_points(self.site.backup(is_full=True))
+        return await self._noting_points(self.site.backup(passphrase=PASSPHRASE, is_full=True))
+
+    async def excluding(self):
+        if len(self.topics) < 2:
+            return None
+        work = self.site.backup(passphrase=PASSPHRASE, excluded=[self._topic().name])
+        return await self._noting_points(work)
+
+    async def only_one(self):
+        work = self.site.backup(passphrase=PASSPHRASE, topics=[self._topic().name])
+        return await self._noting_points(work, is_mistake=True)
 
     async def follow(self):
         """One more cycle of a process that keeps running. After a backlog, its point is partial."""
@@ -318,7 +412,8 @@ class Source:
     async def interrupted(self):
         process = self.site.process()
         process.killed_at_call = self.random.randint(25, 60)
-        writer = process.backup(is_full=not self.is_calm and self.random.random() < 0.3)
+        is_full = not self.is_calm and self.random.random() < 0.3
+        writer = process.backup(passphrase=PASSPHRASE, is_full=is_full)
 
         async def until_killed():
             cycle = self.site.source.spawn(writer.cycle())
@@ -328,19 +423,20 @@ class Source:
 
         return await self._noting_points(until_killed())
 
-    async def _noting_points(self, work):
+    async def _noting_points(self, work, is_mistake=False):
         await work
         new = [key for key in self.site.keys("points") if key not in self.points]
         for key in new:
-            point = Point(key, self.site.bucket.objects)
+            point = Point(key, self.site.bucket.objects, is_mistake)
             earlier = [each for each in self.moments if each.time_ms <= point.time_ms]
-            self.points[key] = point, Moment(point.time_ms, earlier[-1].topics)
+            self.points[key] = point, replace(earlier[-1], time_ms=point.time_ms)
         return new
 
     async def prune(self):
         keep = self.random.randint(1, 4)
         done = await pruning.prune(self.site.process().repository, before_ms=None, keep=keep)
-        self.prune_advice += [text for text in done.notices if "--config" in text]
+        # A prune's notices are only text. One kind has options for a restore, in backticks.
+        self.prune_advice += [e.split("`")[1].split() for e in done.notices if "--config" in e]
         return done
 
 

@@ -6,17 +6,38 @@ import pytest
 
 from metadata.input.dates import iso
 from partitions import wire
-from partitions.client import CoordinatorDestination, TopicPartition, configs, offsets, topics
+from partitions.client import (
+    CoordinatorDestination,
+    TopicPartition,
+    configs,
+    offsets,
+    topics,
+    users,
+)
 from partitions.client.groups import progress, resets
 from partitions.client.groups.descriptions import GroupProtocol
 from partitions.copy.backup import cutting, holdings, layout, older_copies, pruning
 from partitions.copy.backup.restore import RestoreOptions
+from partitions.copy.cluster import schemas
+from partitions.copy.findings import Kind
 from partitions.records import Record
-from tests.partitions.copy.kit import COMPACTED, committed, compact, mutate, snapshot, tell, values
+from partitions.testing.reading import visible
+from tests.partitions.copy.kit import (
+    COMPACTED,
+    SCHEMAS,
+    committed,
+    compact,
+    mutate,
+    secret,
+    snapshot,
+    tell,
+    values,
+)
 from tests.partitions.copy.stories import transaction
 
 T0 = TopicPartition("t", 0)
 GROUP = configs.ConfigOwnerType.GROUP
+SHARE = GroupProtocol.SHARE
 EARLIEST = {"share.auto.offset.reset": "earliest"}
 
 
@@ -50,6 +71,7 @@ NOTICES = {
     "topic t changed cleanup": lambda site: site.configure("t", {"cleanup.policy": "compact"}),
     "group g lost its offsets": lambda site: resets.delete_offsets(site.old, "g", [T0]),
     "group g changed share": lambda site: configs.alter(site.old, GROUP, {"g": EARLIEST}),
+    "group h got its first offsets": lambda site: offsets.commit(site.old, "h", {T0: 1}),
     "the cluster changed log": lambda site: site.check_retention_every(5000),
 }
 DIFFERENCES = {
@@ -57,7 +79,7 @@ DIFFERENCES = {
     "topic t changed retention.ms from": lambda site: site.configure("t", {"retention.ms": "-1"}),
     "group g went back in t": lambda site: offsets.commit(site.old, "g", {T0: 1}),
     "group g changed its type": change_type,
-    "group h got its first offsets": lambda site: offsets.commit(site.old, "h", {T0: 1}),
+    "group s got its first offsets": lambda site: resets.set_offsets(site.old, "s", SHARE, {T0: 1}),
     "group q changed share": lambda site: configs.alter(site.old, GROUP, {"q": EARLIEST}),
 }
 
@@ -208,6 +230,102 @@ def test_a_mutant_restores_another_log(monkeypatch):
     mutate(monkeypatch, cutting.best_copy, "await old.contradicts(new, saved)", "False")
     with pytest.raises(AssertionError, match=r"^another log is restored"):
         tell(full_backup_of_another_log)
+
+
+@pytest.mark.parametrize("policy", ["compact", "delete"])
+def test_a_fresh_copy_that_has_lost_a_key_does_not_replace_the_old_one(policy):
+    async def story(site):
+        await site.topic("t", 1, COMPACTED | {"cleanup.policy": policy})
+        await site.write("t", Record(key=b"k", value=b"old"))
+        await site.backup()
+        await site.write("t", Record(key=b"x", value=b"x"))
+        time_ms = await moment(site)
+        await site.configure("t", COMPACTED)
+        await compact(site, b"k")
+        await site.configure("t", {"cleanup.policy": policy})
+        await site.backup(is_full=True)
+        done = await site.restore(time_ms=time_ms)
+        assert await values(site.new, "t") == [b"old"], "a key is lost"
+        assert [each.kind for each in done.findings if each.is_difference] == [Kind.NOT_CONTINUED]
+
+    tell(story)
+
+
+@pytest.mark.parametrize("policy", ["compact", "delete"])
+def test_a_mutant_takes_a_copy_that_has_lost_a_key(policy, monkeypatch):
+    mutate(monkeypatch, cutting.choose, " or new.has_lost", "")
+    with pytest.raises(AssertionError, match=r"^a key is lost"):
+        test_a_fresh_copy_that_has_lost_a_key_does_not_replace_the_old_one(policy)
+
+
+@pytest.mark.parametrize("chosen", [{}, {"t": None}])
+@pytest.mark.parametrize("deleted", [1, 2])
+def test_a_time_has_the_schemas_that_a_fresh_copy_has_lost(deleted, chosen):
+    async def story(site):
+        await site.topic(SCHEMAS, 1, COMPACTED)
+        await site.register("t-value", 1, 1, '"int"')
+        await site.backup()
+        await site.topic("t")
+        await site.write("t", b"a")
+        await site.register("t-value", 2, 2, '"long"')
+        time_ms = await moment(site)
+        await site.register("t-value", deleted, deleted, None)
+        while any(each.offset == deleted - 1 for each in await visible(site.old, SCHEMAS)):
+            await site.register("other", 1, 3, '"string"' + " " * 600)
+            await site.sleep(1_000_000)
+        await site.backup(is_full=True)
+        done = await site.restore(time_ms=time_ms, topics=chosen)
+        found = (await schemas.read_registry(site.new)).subjects["t-value"]
+        assert sorted(found) == [1, 2][: 3 - deleted]
+        assert [each.kind for each in done.findings] == [Kind.SCHEMA_LOST] * (deleted == 2)
+
+    tell(story)
+
+
+@pytest.mark.parametrize("selection", [{"topics": ["other"]}, {"excluded": ["t"]}])
+def test_a_time_reports_a_topic_that_is_left_out(selection):
+    async def story(site):
+        async def restore(time_ms):
+            done = await site.restore(time_ms=time_ms)
+            for topic in done.plan.description.topics:
+                await topics.delete(site.new, topic.name)
+            return done.findings
+
+        for name in ("t", "other"):
+            await site.topic(name)
+            await site.write(name, b"a")
+        whole = await point(site)
+        times = [await moment(site), (await site.backup(**selection)).description.taken_ms]
+        times.append(await moment(site))
+        await site.backup(**selection)
+        for time_ms in times:
+            (found,) = await restore(time_ms)
+            assert (found.subject, found.is_difference) == ("t", "topics" in selection)
+            assert whole.split()[1] in str(found) or not found.is_difference
+        await topics.grow(site.old, "t", 2)
+        await site.write("t", b"b", partition=1)
+        time_ms = await moment(site)
+        await site.old.delete_records("t", 0, 1)
+        await site.backup()
+        assert (await site.restore(time_ms=time_ms)).findings == []
+        assert [await values(site.new, "t", number) for number in (0, 1)] == [[b"a"], [b"b"]]
+
+    tell(story)
+
+
+@pytest.mark.parametrize("later", ["same", "another", None])
+def test_a_later_point_whose_users_cannot_be_read_is_a_notice(later):
+    async def story(site):
+        await users.import_credentials(site.old, [users.Credential("a", 1, 4096, *[bytes(32)] * 3)])
+        await site.backup(passphrase="same")
+        time_ms = await moment(site)
+        await site.backup(passphrase=later)
+        options = RestoreOptions(passphrase=secret("same"))
+        done = await site.restore(time_ms=time_ms, options=options)
+        found = [(each.kind, each.is_difference) for each in done.findings]
+        assert found == [(Kind.USERS_UNKNOWN, False)] * (later != "same")
+
+    tell(story)
 
 
 async def two_values(site, settings):

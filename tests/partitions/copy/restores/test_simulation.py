@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.copy.backup import changes, loss_warnings
+from partitions.copy.backup import changes, plan, planned_groups, saved_schemas
 from tests.partitions.copy.kit import mutate
 from tests.partitions.copy.restores.simulation import run_seed
 from tests.soak import first
@@ -25,9 +25,19 @@ def test_a_restore_brings_what_the_source_had_or_says_how_to_get_it(seed):
 
 
 MUTANTS = [
-    (changes._of_topic, "=True", "=False", "a deleted topic is back"),
-    (changes._of_offsets, "in may_skip.items()", "in ()", "a group skips records"),
-    (loss_warnings.topic_options, "--topic {topic} {", "{", "advice harms another"),
+    (changes.of_topics, "yield difference", "yield notice", "a deleted topic is back"),
+    (changes.of_offsets, "if at in filled", "if False", "a group skips records"),
+    (changes.of_offsets, "if may_be_old or", "if True or", "false alarm"),
+    (changes.of_cluster, "allows == (key in old)", "False", "access is back in silence"),
+    (
+        plan.RestorePlan.options_for,
+        "    name = ",
+        "    return options\n    name = ",
+        "advice harms another",
+    ),
+    (plan._left_out, "is_whole and last and last.is_kept", "False", "records are missing in"),
+    (planned_groups.to_earliest, "name if is_whole", "name if True", "advice resets too much"),
+    (saved_schemas.SavedSchemas._replay, "in points:", "in points[-1:]:", "schemas are missing"),
 ]
 
 

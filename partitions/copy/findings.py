@@ -1,0 +1,303 @@
+"""Defines what a restore can report, and turns that into text. Mirrors share some of the kinds."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from enum import Enum, unique
+from typing import Final, NamedTuple
+
+from metadata.input.partition_names import shortened
+from metadata.input.text import shell_word
+from partitions.copy.model import DELIVERY_COUNTS
+
+NAMES_MAX: Final = 5
+LINES_MAX: Final = 34
+"""The paragraphs of one restore take at most this many lines of a terminal of `COLUMNS`."""
+COLUMNS: Final = 80
+
+_BETWEEN: Final = "between the recovery points --time {earlier} and --time {later}"
+_MAY_SKIP: Final = "it may skip records, unless you run {cures}"
+_SEPARATELY: Final = "restore it separately with {cures}"
+_COMPACTED: Final = (
+    "it was not compacted at {time}, and cleanup.policy={policy} keeps only the last record of "
+    "each key"
+)
+
+
+@unique
+class Kind(Enum):
+    """What a finding says, the most serious first. The names, in lower case, appear in the JSON.
+
+    Each value is the sentence. It may use the finding's subject and facts, `{0}` for the first
+    cure, and `{cures}` for all of them as alternatives.
+    """
+
+    # --- records that are missing
+    FAULT = "{fault}"
+    DAMAGE = "{subject}: {damage}"
+    POINT_DAMAGED = "{damage}, so the recovery point of {time} is used"
+    ALL_LOST = "the cluster has lost all its topics: {0} restores them"
+    ALL_LEFT_OUT = "the newest recovery point leaves out all topics: {0} restores them"
+    LEFT_OUT = (
+        "a topic is left out of the backup after {time}, and is not restored: {subject}; {0} "
+        "brings it back, and {1} the state before it was left out"
+    )
+    AS_OF = "{subject} was {why}; it is restored as of {time}"
+    MADE_ANEW = (
+        "{subject} was deleted after {time} with {offsets} offsets, and made anew: {0} or {1} "
+        "restores the former one"
+    )
+    TRUNCATED = (
+        "{subject} was truncated after {time}, and has lost {offsets} offsets: {0} restores them"
+    )
+    EMPTIED = (
+        "{subject} was emptied after {time}, and has lost {offsets} offsets: {0} or {1} restores "
+        "them"
+    )
+    RECREATED = (
+        f"topic {{subject}} was deleted and created again {_BETWEEN}; the deleted one is restored, "
+        "and {cures} restores its successor"
+    )
+    NEVER_READ = "{subject}-{partition} is empty: the backup has never read it"
+    BEHIND = "the backup is behind in {reason}"
+    GAP = "{subject}-{partition}: the backup does not have {offsets}"
+    MAY_END_EARLY = "{subject}-{partition} may end too early: {damage}"
+    NOT_CONTINUED = (
+        "{subject}-{partition} was {why} later, so it ends at offset {end}{as_with}; for later "
+        f"records, {_SEPARATELY}"
+    )
+    OLDER_COPY = f"topic {{subject}}: {{copy}} has records that this restore lacks: {_SEPARATELY}"
+    COMPACTED_UNSEEN = (
+        f"topic {{subject}} became compacted {_BETWEEN}; records after the earlier one may have "
+        "been removed before the backup saw them"
+    )
+    SCHEMA_LOST = (
+        "version {version} of subject {subject} may have existed at that time, but was deleted "
+        "before the backup saw it"
+    )
+    SCHEMAS_UNUSABLE = "{count} records of {subject} cannot be used"
+    SCHEMA_DIFFERS = "{schema}"
+    NOT_SAVED = "not in the backup: {what}"
+
+    # --- records that may be deleted, skipped or repeated
+    DELETES_SOONER = (
+        f"topic {{subject}} changed {{changes}} {_BETWEEN}; the earlier settings delete records "
+        "sooner; to keep them: {cures}"
+    )
+    GROUP_WENT_BACK = f"group {{subject}} went back in {{topics}} {_BETWEEN}; {_MAY_SKIP}"
+    GROUP_CHANGED_TYPE = (
+        f"group {{subject}} changed its type {_BETWEEN}; it is restored with the earlier one; for "
+        "the later one, run `{0}` and then `{1}`"
+    )
+    GROUP_STARTED = f"group {{subject}} got its first offsets in {{topics}} {_BETWEEN}; {_MAY_SKIP}"
+    GROUP_STARTS_LATE = f"group {{subject}} changed {{changes}} {_BETWEEN}; {_MAY_SKIP}"
+    GROUP_TOO_NEW = f"group {{subject}} has offsets of a later time; {_MAY_SKIP}"
+    GROUP_PAST_END = "group {subject} in {where} goes back from {offset} to the end, {end}"
+    REDELIVERED = "group {subject} in {where}: {repeats}"
+    DELAY_UNBOUND = (
+        "{subject} holds its records and delivers none, because {why}; to deliver them: {cures}"
+    )
+    DELAY_STATELESS = "the copy of {subject} does not say which records were delivered: {effect}"
+    DELAY_REPEATS = "the last records that {subject} has delivered may arrive twice in {target}"
+    DELAY_NOT_RESTORED = (
+        "messages for {target} may wait in {subject}, which is not restored; to deliver them, "
+        f"{_SEPARATELY}"
+    )
+    RETENTION_DELETES = "{subject}: {setting} deletes records"
+    BECAME_COMPACTED = f"topic {{subject}}: {_COMPACTED}; to keep the others, {_SEPARATELY}"
+
+    # --- access
+    ACL_REVOKED = f"{{subject}} was {{change}} {_BETWEEN}; the restore undoes that"
+    USER_REVOKED = f"{{subject}} was {{change}} {_BETWEEN}; the earlier password works again"
+    USERS_UNKNOWN = f"users may have lost access {_BETWEEN}; the later one's cannot be read"
+
+    # --- what the target has in place of what was saved
+    REFUSED = "{subject}: not copied: {reason} [{code}]"
+    UNEQUAL = "{text}"
+    VALUE_KEPT = "{kept}"
+    OFFSET_KEPT = "group {subject}: the offset in {where} stays {offset}; the source has {wanted}"
+    STORE_DIFFERS = "{store}"
+    RETENTION_LIFTED = (
+        "topic {subject}: {key} is -1, because {value} would delete restored records at once: "
+        "`{0}`; a drill of this topic alone can keep the value with `{1}`"
+    )
+    COMPACTION_LIFTED = (
+        f"topic {{subject}}: {{changes}}, because {_COMPACTED}; to undo that: {{cures}}"
+    )
+    SETTING_LEFT_OUT = "{subject}: {reason}"
+    FEWER_REPLICAS = (
+        "topic {subject}: the replication factor is {replicas} in place of {wanted}, because there "
+        "are no more brokers"
+    )
+
+    # --- the time
+    AS_IT_IS = "{0} takes the newest state as it is"
+    BACKUP_ENDS = "the backup only reaches {time}"
+    BACKUP_BEGINS = "the first recovery point is of {time}: settings and groups are of that time"
+    WRONG_CLOCK = (
+        "a writer's clock was wrong: the recovery points of {time} and {other} were made in the "
+        "other order"
+    )
+    POINT_PARTIAL = (
+        "this recovery point is partial: any other --time also takes records from others"
+    )
+    OPEN_TRANSACTION = (
+        "{subject}-{partition} ends at offset {end}, where a transaction was still open at its "
+        "last backup"
+    )
+
+    # --- ordinary events
+    PURGED = (
+        "{subject} was purged of {offsets} consumed offsets after {time}: {0} or {1} restores them"
+    )
+    NOT_SELECTED = "left out of the backup on request: {subject}"
+    GONE = "not restored, because {why}: {subject}; {0} brings it back"
+    WITHOUT_CREDENTIALS = "{what} left out, as was asked"
+    GROUP_ACTIVE = (
+        "group {subject} gets no offsets in {topic}, because it has members, which read other "
+        "topics"
+    )
+    NO_DEAD_LETTERS = (
+        "group {subject} can write no dead letters until the topic {topic} exists: restore it with "
+        "{0}, or create it"
+    )
+    TOPIC_DELETED = (
+        f"topic {{subject}} was deleted {_BETWEEN}; it is restored as of the earlier one"
+    )
+    TOPIC_APPEARED = f"topic {{subject}} appeared {_BETWEEN}; it is restored without records"
+    TOPIC_GREW = (
+        f"topic {{subject}} grew to {{count}} partitions {_BETWEEN}; it is restored with "
+        "{restored}, because the others have no records of that time"
+    )
+    SETTINGS_CHANGED = (
+        f"{{subject}} changed {{changes}} {_BETWEEN}; the earlier settings are restored"
+    )
+    ENTRY_CHANGED = f"{{subject}} was {{change}} {_BETWEEN}; the earlier state is restored"
+    GROUP_APPEARED = (
+        f"group {{subject}} appeared {_BETWEEN}; it is restored with its later settings"
+    )
+    OFFSETS_DELETED = (
+        f"group {{subject}} lost its offsets in {{topics}} {_BETWEEN}; the earlier ones are "
+        "restored"
+    )
+    COMPACTED = (
+        "{subject} is compacted: a value that was replaced before the backup saw it is not there; "
+        "the time of a recovery point has no such gaps"
+    )
+    COUNTS_RESTART = DELIVERY_COUNTS
+    STORE_RESTORED = (
+        "the key-value store gets its keys and users of {time}, and its own revisions: lock tokens "
+        "are lower than before"
+    )
+
+
+Cure = tuple[str, ...]
+"""The words of a whole `quorate` command, or else options to add to a further restore."""
+
+
+class Finding(NamedTuple):
+    """One thing that the user should know about a restore. `str` gives its sentence."""
+
+    kind: Kind
+    subject: str
+    """The name of the topic, group or other item. It is empty if the finding is about none."""
+    is_difference: bool
+    """Whether it makes the restore inexact (exit code 7). Otherwise it is a *notice*."""
+    cures: tuple[Cure, ...]
+    facts: Mapping[str, object]
+    """The further values of the sentence."""
+
+    def __str__(self) -> str:
+        cures = [cure_text(each) for each in self.cures]
+        alternatives = " or ".join(f"`{each}`" for each in cures)
+        return self.kind.value.format(
+            *cures, subject=self.subject, cures=alternatives, **self.facts
+        )
+
+    def to_json(self) -> dict[str, object]:
+        """Return the values and the sentence, for `--output json`."""
+        return self._asdict() | {"kind": self.kind.name.lower(), "message": str(self)}
+
+
+def notice(kind: Kind, subject: str = "", *cures: Cure, **facts: object) -> Finding:
+    """Return a finding that does not change the exit code."""
+    return Finding(kind, subject, False, cures, facts)
+
+
+def difference(kind: Kind, subject: str = "", *cures: Cure, **facts: object) -> Finding:
+    """Return a finding that makes the restore inexact."""
+    return Finding(kind, subject, True, cures, facts)
+
+
+def command(verb: str, name: str, *options: str) -> Cure:
+    """Return the cure `quorate VERB NAME OPTIONS`, also for a name that looks like an option."""
+    rest = (*options, "--", name) if name.startswith("-") else (name, *options)
+    return ("quorate", *verb.split(), *rest)
+
+
+def config_options(settings: Mapping[str, str]) -> Cure:
+    """Return a `--config` option for each setting."""
+    return tuple(word for key, value in settings.items() for word in ("--config", f"{key}={value}"))
+
+
+def cure_text(cure: Cure) -> str:
+    """Format a cure so that it can be pasted into a shell."""
+    return " ".join(map(shell_word, cure))
+
+
+def some_of(names: Collection[str], count_max: int = 10) -> str:
+    """Join the first `count_max` names in sorted order for a message, and count the rest."""
+    return shortened(sorted(names), 0, "", count_max)
+
+
+def summary(findings: Iterable[Finding]) -> list[str]:
+    """Return the lines to print: a paragraph for each kind of finding, with the differences first.
+
+    The kinds that do not fit into `LINES_MAX` are only counted.
+    """
+    order = list(Kind)
+    by_kind: dict[tuple[bool, Kind], list[Finding]] = {}
+    for each in sorted(findings, key=lambda each: (not each.is_difference, order.index(each.kind))):
+        by_kind.setdefault((each.is_difference, each.kind), []).append(each)
+    differences = [alike for (is_difference, _), alike in by_kind.items() if is_difference]
+    has_space = sum(_height(_paragraph(alike, True)) for alike in differences) <= LINES_MAX
+    lines, unshown = list[str](), list[str]()
+    for (is_difference, kind), alike in by_kind.items():
+        paragraph = _paragraph(alike, with_cures=is_difference and has_space)
+        if _height(lines + paragraph) <= LINES_MAX:
+            lines += paragraph
+        else:
+            severity = "difference(s)" if is_difference else "notice(s)"
+            unshown.append(f"{len(alike)} {severity} of the kind {kind.name.lower()}")
+    if unshown:
+        lines.append(f"quorate: not shown: {shortened(unshown, 0, '', NAMES_MAX)}")
+    if unshown or any(len(alike) > NAMES_MAX for alike in by_kind.values()):
+        lines.append("quorate: --output json lists every finding, with its advice")
+    return lines
+
+
+def _paragraph(alike: list[Finding], with_cures: bool) -> list[str]:
+    """Spell out the first finding, and name the others. If they are few, add their own cures."""
+    first, *others = alike
+    lines = [f"quorate: {'differs: ' * first.is_difference}{first}"]
+    if not others:
+        return lines
+    names = shortened(list(dict.fromkeys(map(_name, others))), 0, "", NAMES_MAX - 1)
+    lines.append(f"  {len(alike)} of this kind, also: {names}")
+    said = {*first.cures}
+    for each in others if with_cures and len(alike) <= NAMES_MAX else ():
+        lines += [
+            f"  {_name(each)}: `{cure_text(cure)}`" for cure in each.cures if cure not in said
+        ]
+        said.update(each.cures)
+    return lines
+
+
+def _name(finding: Finding) -> str:
+    if "partition" in finding.facts:
+        return f"{finding.subject}-{finding.facts['partition']}"
+    return finding.subject or str(finding)
+
+
+def _height(lines: list[str]) -> int:
+    return sum(len(line) // COLUMNS + 1 for line in lines)
