@@ -79,6 +79,12 @@ def between(
     return [each._replace(facts={**each.facts, **times}) for each in found]
 
 
+def _unseen_by(before: ClusterDescription, after: ClusterDescription) -> set[str]:
+    """Return the ids of the later point's topics that the earlier one has not looked at."""
+    names = {*before.left_out, *before.unreadable}
+    return {topic.id for topic in after.topics if topic.name in names}
+
+
 def _changed(old: Mapping[str, str], new: Mapping[str, str]) -> dict[str, str]:
     """Describe the change of each setting that differs, by its name."""
     return {
@@ -145,11 +151,12 @@ def of_topics(
     """
     earlier = {topic.id: topic for topic in before.topics}
     later = {topic.name: topic for topic in after.topics}
+    unseen = _unseen_by(before, after)
     for topic in restored.values():
         # Only the schemas of the registry's topic are restored, and not its settings.
         is_registry = topic.name == before.registry
         if (old := earlier.get(topic.id)) is None:
-            if not offsets_of(topic) and not is_registry:
+            if not offsets_of(topic) and not is_registry and topic.id not in unseen:
                 yield notice(Kind.TOPIC_APPEARED, topic.name)
         elif (new := later.get(old.name)) and new.id == old.id:
             if not is_registry:
@@ -237,8 +244,7 @@ def of_offsets(
     filled = {at for id in ids for at, span in topics[id].spans() if span and span.start < span.end}
     starts = {at: span.start for id in ids for at, span in topics[id].spans() if span}
     # A group that reads only what the earlier point could not see looks like a new one there.
-    hidden = {*before.left_out, *before.unreadable}
-    unseen = {topic.id for topic in after.topics if before.denied or topic.name in hidden}
+    unseen = {topic.id for topic in after.topics} if before.denied else _unseen_by(before, after)
     for old, new, group in _paired(before, after, groups):
         given, later = _offsets_in(group, ids), _offsets_in(new, ids)
         read = {at: each for at, each in later.items() if at in filled}

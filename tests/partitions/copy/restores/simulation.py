@@ -269,9 +269,12 @@ class Run:
         self.counts["restores without accidents"] += 1
         # The source's cleaner also runs by itself, and then a full backup has fewer records.
         routine = ROUTINE | ({Kind.OLDER_COPY} if overall.has_older_records() else set())
+        # Once a prune has removed an excluded topic, the offsets of its groups are really lost.
+        is_dropped = any(not overall.about(name=name).before for name in overall.before.left_out)
         unusual = [
             str(each)
             for each in outcome.findings
+            if not (is_dropped and each.kind is Kind.GROUP_STARTED)
             if each.is_difference or not (each.kind in routine or each.subject.startswith("debug-"))
         ]
         assert not unusual and not outcome.is_refused, f"false alarm: {unusual}"
