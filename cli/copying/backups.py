@@ -35,7 +35,7 @@ from partitions.copy.backup.writer import BackupWriter, cluster_id_of
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.comparison import CopyComparison
 from partitions.copy.copier import CopyCycle
-from partitions.copy.findings import Finding, Kind, difference, notice, some_of
+from partitions.copy.findings import CopyFinding, FindingKind, difference, notice, some_of
 from partitions.copy.model import (
     BackupDamaged,
     CopyError,
@@ -322,7 +322,7 @@ async def restore(
     options: RestoreOptions,
     store: StoreAccess,
     dry_run: bool,
-) -> tuple[Document, list[Finding]]:
+) -> tuple[Document, list[CopyFinding]]:
     """Restore a backup into a cluster, and return a summary and the findings. If the summary has
     `faults`, records are missing, and the topics stay closed to producers."""
     with running.client_of(cluster) as client:
@@ -337,14 +337,14 @@ async def restore(
             if not work.is_opening:
                 await brokers_store.check()
             when = iso(work.plan.description.taken_ms)
-            work.plan.findings.append(notice(Kind.STORE_RESTORED, time=when))
+            work.plan.findings.append(notice(FindingKind.STORE_RESTORED, time=when))
         if not dry_run:
             progress = running.tell_progress(lambda: running.progress_of(work.copier))
             faults = await running.beside(work.copy(), progress)
         if not dry_run and not faults:
 
             def differs(text: str) -> None:
-                work.target.differs(difference(Kind.STORE_DIFFERS, store=text))
+                work.target.differs(difference(FindingKind.STORE_DIFFERS, store=text))
 
             if snapshot is not None and not work.is_opening:
                 await brokers_store.load(snapshot, differs)
@@ -353,7 +353,7 @@ async def restore(
             )
     plan, description = work.plan, work.plan.description
     is_cut = any(origin.after for origin in plan.origins.values())
-    findings = [difference(Kind.FAULT, each.topic, fault=str(each)) for each in faults]
+    findings = [difference(FindingKind.FAULT, each.topic, fault=str(each)) for each in faults]
     findings += work.findings
     readers: dict[str, set[str]] = {}
     for group in description.groups:

@@ -25,7 +25,7 @@ _COMPACTED: Final = (
 
 
 @unique
-class Kind(Enum):
+class FindingKind(Enum):
     """What a finding says, the most serious first. The names, in lower case, appear in the JSON.
 
     Each value is the sentence. It may use the finding's subject and facts, `{0}` for the first
@@ -195,10 +195,10 @@ Cure = tuple[str, ...]
 """The words of a whole `quorate` command, or else options to add to a further restore."""
 
 
-class Finding(NamedTuple):
+class CopyFinding(NamedTuple):
     """One thing that the user should know about a restore. `str` gives its sentence."""
 
-    kind: Kind
+    kind: FindingKind
     subject: str
     """The name of the topic, group or other item. It is empty if the finding is about none."""
     is_difference: bool
@@ -219,14 +219,14 @@ class Finding(NamedTuple):
         return self._asdict() | {"kind": self.kind.name.lower(), "message": str(self)}
 
 
-def notice(kind: Kind, subject: str = "", *cures: Cure, **facts: object) -> Finding:
+def notice(kind: FindingKind, subject: str = "", *cures: Cure, **facts: object) -> CopyFinding:
     """Return a finding that does not change the exit code."""
-    return Finding(kind, subject, False, cures, facts)
+    return CopyFinding(kind, subject, False, cures, facts)
 
 
-def difference(kind: Kind, subject: str = "", *cures: Cure, **facts: object) -> Finding:
+def difference(kind: FindingKind, subject: str = "", *cures: Cure, **facts: object) -> CopyFinding:
     """Return a finding that makes the restore inexact."""
-    return Finding(kind, subject, True, cures, facts)
+    return CopyFinding(kind, subject, True, cures, facts)
 
 
 def command(verb: str, name: str, *options: str) -> Cure:
@@ -250,13 +250,13 @@ def some_of(names: Collection[str], count_max: int = 10) -> str:
     return shortened(sorted(names), 0, "", count_max)
 
 
-def summary(findings: Iterable[Finding]) -> list[str]:
+def summary(findings: Iterable[CopyFinding]) -> list[str]:
     """Return the lines to print: a paragraph for each kind of finding, with the differences first.
 
     The kinds that do not fit into `LINES_MAX` are only counted.
     """
-    order = list(Kind)
-    by_kind: dict[tuple[bool, Kind], list[Finding]] = {}
+    order = list(FindingKind)
+    by_kind: dict[tuple[bool, FindingKind], list[CopyFinding]] = {}
     for each in sorted(findings, key=lambda each: (not each.is_difference, order.index(each.kind))):
         by_kind.setdefault((each.is_difference, each.kind), []).append(each)
     differences = [alike for (is_difference, _), alike in by_kind.items() if is_difference]
@@ -276,7 +276,7 @@ def summary(findings: Iterable[Finding]) -> list[str]:
     return lines
 
 
-def _paragraph(alike: list[Finding], with_cures: bool) -> list[str]:
+def _paragraph(alike: list[CopyFinding], with_cures: bool) -> list[str]:
     """Spell out the first finding, and name the others. If they are few, add their own cures."""
     first, *others = alike
     lines = [f"quorate: {'differs: ' * first.is_difference}{first}"]
@@ -293,7 +293,7 @@ def _paragraph(alike: list[Finding], with_cures: bool) -> list[str]:
     return lines
 
 
-def _name(finding: Finding) -> str:
+def _name(finding: CopyFinding) -> str:
     if "partition" in finding.facts:
         return f"{finding.subject}-{finding.facts['partition']}"
     return finding.subject or str(finding)

@@ -20,9 +20,9 @@ from partitions.copy.backup.planned_groups import to_earliest
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.stored_copies import StoredCopy
 from partitions.copy.findings import (
+    CopyFinding,
     Cure,
-    Finding,
-    Kind,
+    FindingKind,
     command,
     config_options,
     difference,
@@ -72,8 +72,8 @@ async def report_changes(
 
 
 def between(
-    before: ClusterDescription, after: ClusterDescription, found: Iterable[Finding]
-) -> list[Finding]:
+    before: ClusterDescription, after: ClusterDescription, found: Iterable[CopyFinding]
+) -> list[CopyFinding]:
     """Add the times of two recovery points to the findings of their comparison."""
     times = {"earlier": iso(before.taken_ms), "later": iso(after.taken_ms)}
     return [each._replace(facts={**each.facts, **times}) for each in found]
@@ -97,11 +97,11 @@ def _changed(old: Mapping[str, str], new: Mapping[str, str]) -> dict[str, str]:
 # --- the cluster
 
 
-def of_cluster(before: ClusterDescription, after: ClusterDescription) -> Iterator[Finding]:
+def of_cluster(before: ClusterDescription, after: ClusterDescription) -> Iterator[CopyFinding]:
     """Compare the cluster's settings, ACLs, quotas and users, as far as both points saw them."""
     unseen = {*before.unseen, *after.unseen}
     if CopySubject.SETTING not in unseen and (changed := _changed(before.settings, after.settings)):
-        yield notice(Kind.SETTINGS_CHANGED, "the cluster", changes=some_of(changed.values()))
+        yield notice(FindingKind.SETTINGS_CHANGED, "the cluster", changes=some_of(changed.values()))
     earlier, later = entries.of_description(before), entries.of_description(after)
     for subject in (CopySubject.ACL, CopySubject.QUOTA, CopySubject.USER):
         old, new = earlier[subject], later[subject]
@@ -110,12 +110,12 @@ def of_cluster(before: ClusterDescription, after: ClusterDescription) -> Iterato
                 continue
             name, _, thing = old.get(key) or new[key]
             change = "removed" if key not in new else "changed" if key in old else "added"
-            kind = Kind.ENTRY_CHANGED
+            kind = FindingKind.ENTRY_CHANGED
             if isinstance(thing, AclBinding):
                 allows = thing.permission == AclPermission.ALLOW
-                kind = Kind.ACL_REVOKED if allows == (key in old) else kind
+                kind = FindingKind.ACL_REVOKED if allows == (key in old) else kind
             elif isinstance(thing, CopiedUser) and key in old:
-                kind = Kind.USER_REVOKED
+                kind = FindingKind.USER_REVOKED
             yield notice(kind, name, change=change)
 
 
@@ -124,7 +124,7 @@ def of_cluster(before: ClusterDescription, after: ClusterDescription) -> Iterato
 
 async def _compacted_with_gaps(
     repository: Repository, plan: RestorePlan, interval: Interval
-) -> list[Finding]:
+) -> list[CopyFinding]:
     found = []
     for later in interval.after.description.topics:
         topic = interval.topics.get(later.id)
@@ -133,7 +133,7 @@ async def _compacted_with_gaps(
             for at, span in topic.spans():
                 stored = StoredCopy(repository, plan.segments[at])
                 if span and await stored.has_gaps(OffsetSpan(saved.get(at, span.start), span.end)):
-                    found.append(difference(Kind.COMPACTED_UNSEEN, later.name))
+                    found.append(difference(FindingKind.COMPACTED_UNSEEN, later.name))
                     break
     return found
 
@@ -144,7 +144,7 @@ def of_topics(
     restored: Mapping[str, SourceTopic],
     chosen: Collection[str],
     overrides: Collection[str],
-) -> Iterator[Finding]:
+) -> Iterator[CopyFinding]:
     """Compare the ids, partitions and settings of the `restored` topics, which are by id.
 
     `chosen` has the names and ids from `--topic`.
@@ -157,22 +157,22 @@ def of_topics(
         is_registry = topic.name == before.registry
         if (old := earlier.get(topic.id)) is None:
             if not offsets_of(topic) and not is_registry and topic.id not in unseen:
-                yield notice(Kind.TOPIC_APPEARED, topic.name)
+                yield notice(FindingKind.TOPIC_APPEARED, topic.name)
         elif (new := later.get(old.name)) and new.id == old.id:
             if not is_registry:
                 yield from _of_topic(old, new, topic, overrides)
         elif new and old.id not in chosen:
             # Timestamps cannot decide: a topic is often recreated to be filled with old events.
-            yield difference(Kind.RECREATED, old.name, ("--topic", new.id))
+            yield difference(FindingKind.RECREATED, old.name, ("--topic", new.id))
         else:
-            yield notice(Kind.TOPIC_DELETED, old.name)
+            yield notice(FindingKind.TOPIC_DELETED, old.name)
 
 
 def _of_topic(
     old: SourceTopic, new: SourceTopic, topic: SourceTopic, overrides: Collection[str]
-) -> Iterator[Finding]:
+) -> Iterator[CopyFinding]:
     if (count := len(topic.partitions)) < len(new.partitions):
-        yield notice(Kind.TOPIC_GREW, old.name, count=len(new.partitions), restored=count)
+        yield notice(FindingKind.TOPIC_GREW, old.name, count=len(new.partitions), restored=count)
     # An upgrade of the source adds and removes inherited settings.
     known = {*old.settings, *new.settings, *(old.inherited.keys() & new.inherited.keys())}
     changed = {
@@ -190,9 +190,9 @@ def _of_topic(
         # Compaction ends retention too, but a restore to before that switch is the usual cure.
         report = notice if new.is_compacted and not old.is_compacted else difference
         cure = command("topic alter", topic.name, *config_options(keeping))
-        yield report(Kind.DELETES_SOONER, old.name, cure, changes=changes)
+        yield report(FindingKind.DELETES_SOONER, old.name, cure, changes=changes)
     else:
-        yield notice(Kind.SETTINGS_CHANGED, f"topic {old.name}", changes=changes)
+        yield notice(FindingKind.SETTINGS_CHANGED, f"topic {old.name}", changes=changes)
 
 
 def _keeping_as_much(earlier: Mapping[str, str], later: Mapping[str, str]) -> dict[str, str]:
@@ -235,7 +235,7 @@ def of_offsets(
     topics: Mapping[str, SourceTopic],
     groups: Mapping[str, CopiedGroup],
     known: Collection[str] = (),
-) -> Iterator[Finding]:
+) -> Iterator[CopyFinding]:
     """Compare the offsets of groups in the restored `topics`. `groups` are the restored ones.
 
     The `known` groups are not new, even if `before` is so old that it lacks them.
@@ -251,7 +251,7 @@ def of_offsets(
         if read and old.offsets and old.is_share != new.is_share:
             again = _share_reset(old.name) if new.is_share else to_earliest(old.name, read, topics)
             delete = command("group delete", old.name)
-            yield difference(Kind.GROUP_CHANGED_TYPE, old.name, delete, again)
+            yield difference(FindingKind.GROUP_CHANGED_TYPE, old.name, delete, again)
             continue
         starts_early = new.is_share and group.settings.get(_SHARE_RESET) == "earliest"
         if not starts_early and (first := read.keys() - given.keys()):
@@ -261,7 +261,7 @@ def of_offsets(
             is_absent = new.is_share and not group.offsets
             cure = _share_reset(old.name) if is_absent else to_earliest(old.name, first, topics)
             report = difference if may_be_old or new.is_share else notice
-            yield report(Kind.GROUP_STARTED, old.name, cure, topics=_names(first, topics))
+            yield report(FindingKind.GROUP_STARTED, old.name, cure, topics=_names(first, topics))
         if back := [
             at
             for at, each in read.items()
@@ -271,9 +271,9 @@ def of_offsets(
             certain = [at for at in back if read[at].offset + read[at].done < given[at].offset]
             report, back = (difference, certain) if certain else (notice, back)
             cure = to_earliest(old.name, back, topics)
-            yield report(Kind.GROUP_WENT_BACK, old.name, cure, topics=_names(back, topics))
+            yield report(FindingKind.GROUP_WENT_BACK, old.name, cure, topics=_names(back, topics))
         if not after.denied and (gone := _offsets_in(old, ids).keys() - later.keys()):
-            yield notice(Kind.OFFSETS_DELETED, old.name, topics=_names(gone, topics))
+            yield notice(FindingKind.OFFSETS_DELETED, old.name, topics=_names(gone, topics))
 
 
 def _names(partitions: Iterable[SourcePartition], topics: Mapping[str, SourceTopic]) -> str:
@@ -289,7 +289,7 @@ def of_group_settings(
     after: ClusterDescription,
     groups: Mapping[str, CopiedGroup],
     names: Collection[str] | None = None,
-) -> Iterator[Finding]:
+) -> Iterator[CopyFinding]:
     """Compare the settings of the groups with these `names`, or of all."""
     if CopySubject.GROUP_SETTING in (*before.unseen, *after.unseen):
         return
@@ -299,9 +299,9 @@ def of_group_settings(
             continue
         changes, reset = ", ".join(changed.values()), new.settings.get(_SHARE_RESET, "latest")
         if old.name in groups and group.settings == new.settings:
-            yield notice(Kind.GROUP_APPEARED, old.name)
+            yield notice(FindingKind.GROUP_APPEARED, old.name)
         elif _SHARE_RESET in changed and reset != "latest" and not group.offsets:
             cure = _share_reset(old.name, reset)
-            yield difference(Kind.GROUP_STARTS_LATE, old.name, cure, changes=changes)
+            yield difference(FindingKind.GROUP_STARTS_LATE, old.name, cure, changes=changes)
         else:
-            yield notice(Kind.SETTINGS_CHANGED, f"group {old.name}", changes=changes)
+            yield notice(FindingKind.SETTINGS_CHANGED, f"group {old.name}", changes=changes)

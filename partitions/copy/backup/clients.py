@@ -15,7 +15,7 @@ from partitions.copy.backup.loss_warnings import offsets_of
 from partitions.copy.backup.plan import RestorePlan
 from partitions.copy.cluster import copy_states, delay_topics, describing
 from partitions.copy.cluster.groups import positions_of
-from partitions.copy.findings import Finding, Kind, notice, some_of
+from partitions.copy.findings import CopyFinding, FindingKind, notice, some_of
 from partitions.copy.model import CopiedGroup, CopyRefused, pages
 from partitions.errors import ErrorCode
 
@@ -56,7 +56,7 @@ async def groups_to_restore(
                 obstacles.setdefault(group.name, set()).add(topic.name)
             elif is_renamed:
                 unused.add(topic.id)
-                plan.findings.append(notice(Kind.GROUP_ACTIVE, group.name, topic=topic.name))
+                plan.findings.append(notice(FindingKind.GROUP_ACTIVE, group.name, topic=topic.name))
         groups.append(
             replace(group, offsets=[e for e in group.offsets if e.topic_id not in unused])
         )
@@ -104,7 +104,9 @@ def _would_read(
     )
 
 
-def broken_links(plan: RestorePlan, present: Mapping[str, describing.Entries]) -> Iterator[Finding]:
+def broken_links(
+    plan: RestorePlan, present: Mapping[str, describing.Entries]
+) -> Iterator[CopyFinding]:
     """Report the delay topics and dead-letter topics that the restored topics have to do without.
 
     An existing delay topic identifies its target by topic id. A restored topic has a new id, so it
@@ -123,8 +125,8 @@ def broken_links(plan: RestorePlan, present: Mapping[str, describing.Entries]) -
             if new != delay.delay_target or delay.name not in present:
                 topic = delay.name if new == delay.delay_target else f"{delay.name}=delay.{new}"
                 cure = "--topic", topic, "--config", f"{DELAY_TARGET}={new}"
-                yield notice(Kind.DELAY_NOT_RESTORED, delay.name, cure, target=new)
+                yield notice(FindingKind.DELAY_NOT_RESTORED, delay.name, cure, target=new)
     for group in plan.description.groups:
         dead = group.settings.get(DEAD_LETTERS)
         if dead and dead not in names and dead not in present:
-            yield notice(Kind.NO_DEAD_LETTERS, group.name, ("--topic", dead), topic=dead)
+            yield notice(FindingKind.NO_DEAD_LETTERS, group.name, ("--topic", dead), topic=dead)

@@ -16,7 +16,7 @@ from partitions.copy.backup.layout import RecoveryPoint, Setback
 from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.repository import Repository
 from partitions.copy.comparison import is_purge
-from partitions.copy.findings import Finding, Kind, difference, notice
+from partitions.copy.findings import CopyFinding, FindingKind, difference, notice
 from partitions.copy.model import CopiedOffset, SourceTopic
 from partitions.copy.retention import retention_ms
 
@@ -55,21 +55,21 @@ class Accidents:
             self._last_read = {key: found if isinstance(found, RecoveryPoint) else None}
         return self._last_read[key]
 
-    async def of_cluster(self) -> list[Finding]:
+    async def of_cluster(self) -> list[CopyFinding]:
         """Return warnings about topics that earlier recovery points contain, but the point to
         restore does not. A restore of the whole cluster would not bring these topics back."""
-        description, found = self._point.description, list[Finding]()
+        description, found = self._point.description, list[CopyFinding]()
         own = [topic for topic in description.topics if topic.name != description.registry]
         present = {topic.name for topic in description.topics}
         known = {*present, *description.left_out}
         for name, each in sorted({each.name: each for each in self._deleted}.items()):
             if name not in known:
                 why = "left out of the backup since" if each.is_left_out else "deleted"
-                found.append(notice(Kind.GONE, name, ("--topic", name), why=why))
+                found.append(notice(FindingKind.GONE, name, ("--topic", name), why=why))
         excluded = [e.last_point for e in self._deleted if e.is_left_out and not e.is_kept]
         if excluded and not own:
             cure = "--time", iso(layout.time_of(max(excluded)))
-            found.append(difference(Kind.ALL_LEFT_OUT, "", cure))
+            found.append(difference(FindingKind.ALL_LEFT_OUT, "", cure))
         # Has the cluster lost all its topics at once? That is so if a point from before a deletion
         # shares no topic with the present one.
         for key in sorted({each.last_point for each in self._deleted if not each.is_left_out}):
@@ -83,14 +83,14 @@ class Accidents:
                 is_back = present.issuperset([topic.name for topic in had])
                 report = notice if is_back and sum(map(offsets_of, own)) >= lost else difference
                 found.append(
-                    report(Kind.ALL_LOST, "", ("--time", iso(before.description.taken_ms)))
+                    report(FindingKind.ALL_LOST, "", ("--time", iso(before.description.taken_ms)))
                 )
         return found
 
-    async def of_topics(self, ids: set[str], *, all_records: bool) -> list[Finding]:
+    async def of_topics(self, ids: set[str], *, all_records: bool) -> list[CopyFinding]:
         """Return a warning for each topic with one of these ids that was recreated, emptied or
         truncated."""
-        point, found = self._point, list[Finding]()
+        point, found = self._point, list[CopyFinding]()
         by_id = {topic.id: topic for topic in point.description.topics if topic.id in ids}
         by_name = {topic.name: topic for topic in by_id.values()}
         for gone in self._deleted:
@@ -104,16 +104,18 @@ class Accidents:
                 found += await self._of_setback(by_id[setback.topic_id], setback)
         return found
 
-    async def _of_setback(self, topic: SourceTopic, setback: Setback) -> list[Finding]:
+    async def _of_setback(self, topic: SourceTopic, setback: Setback) -> list[CopyFinding]:
         if (before := await self._earlier(setback.last_point)) is None:
             return []
         when, lost = iso(before.description.taken_ms), setback.offsets
         if setback.is_truncation:
             report = difference if offsets_of(topic) < lost else notice
-            return [report(Kind.TRUNCATED, topic.name, ("--time", when), time=when, offsets=lost)]
+            return [
+                report(FindingKind.TRUNCATED, topic.name, ("--time", when), time=when, offsets=lost)
+            ]
         if await self._has_expired(topic, before):
             return []
-        kind = Kind.PURGED if self._is_purged(topic) else Kind.EMPTIED
+        kind = FindingKind.PURGED if self._is_purged(topic) else FindingKind.EMPTIED
         cures = ("--time", when), ("--all-records",)
         return [notice(kind, topic.name, *cures, time=when, offsets=lost)]
 
@@ -167,11 +169,11 @@ class Accidents:
         )
 
 
-def _made_anew(topic: SourceTopic, former_id: str, before: RecoveryPoint) -> Iterator[Finding]:
+def _made_anew(topic: SourceTopic, former_id: str, before: RecoveryPoint) -> Iterator[CopyFinding]:
     if lost := sum(
         [offsets_of(each) for each in before.description.topics if each.id == former_id]
     ):
         when = iso(before.description.taken_ms)
         report = difference if offsets_of(topic) < lost else notice
         cures = ("--time", when), ("--topic", f"{former_id}={topic.name}-former")
-        yield report(Kind.MADE_ANEW, topic.name, *cures, time=when, offsets=lost)
+        yield report(FindingKind.MADE_ANEW, topic.name, *cures, time=when, offsets=lost)

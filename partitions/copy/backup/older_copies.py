@@ -16,7 +16,7 @@ from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.plan import RestorePlan
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.stored_copies import StoredCopy
-from partitions.copy.findings import Kind, difference, notice
+from partitions.copy.findings import FindingKind, difference, notice
 from partitions.copy.model import OffsetSpan, SourcePartition, SourceTopic
 from partitions.copy.retention import KEEP_OPTIONS
 
@@ -50,11 +50,13 @@ async def report_older_copies(
             cure = plan.options_for(topic.id, "--time", iso(time_ms), "--all-records")
             if was_uncompacted:
                 copy = "its copy from before it was compacted"
-                plan.findings.append(difference(Kind.OLDER_COPY, name, cure, copy=copy))
+                plan.findings.append(difference(FindingKind.OLDER_COPY, name, cure, copy=copy))
             else:
                 # `--all-records` only turns compaction off if a point has the topic without it.
                 cure += KEEP_OPTIONS
-                plan.findings.append(notice(Kind.OLDER_COPY, name, cure, copy="an older copy"))
+                plan.findings.append(
+                    notice(FindingKind.OLDER_COPY, name, cure, copy="an older copy")
+                )
 
 
 def _has_other_copies(plan: RestorePlan, topic: SourceTopic) -> bool:

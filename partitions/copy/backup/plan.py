@@ -22,7 +22,7 @@ from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import absent
 from partitions.copy.cluster.describing import cannot_be_exported
-from partitions.copy.findings import Cure, Finding, Kind, difference, notice
+from partitions.copy.findings import CopyFinding, Cure, FindingKind, difference, notice
 from partitions.copy.model import (
     BackupDamaged,
     BackupMissing,
@@ -54,7 +54,7 @@ class RestoreSelection:
 class NoRecords(CopyRefused):
     """The newest recovery point already has the accident, and no records."""
 
-    def __init__(self, loss: Finding, as_it_is: Finding) -> None:
+    def __init__(self, loss: CopyFinding, as_it_is: CopyFinding) -> None:
         super().__init__(
             f"after this restore there would be no records, because {loss}; {as_it_is}"
         )
@@ -110,7 +110,7 @@ class RestorePlan:
     """Maps each topic id to the backup's recovery points just before and after the chosen time,
     from which that topic is restored."""
     segments: dict[SourcePartition, PackedList[BackupSegment]] = field(default_factory=dict)
-    findings: list[Finding] = field(default_factory=list)
+    findings: list[CopyFinding] = field(default_factory=list)
     generations: dict[str, tuple[str, ...]] = field(default_factory=dict)
     """Maps a topic id to the names of its folders in the backup, one for each time that a partition
     was copied from its start. It is only filled for `--all-records`, which also reads the older
@@ -155,7 +155,7 @@ async def make_plan(
     repository: Repository, keys: PackedList[str], choice: RestoreSelection
 ) -> RestorePlan:
     """Plan a restore of `choice`, except for its groups (`plan_groups`). Raises CopyError."""
-    skipped: list[Finding] = []
+    skipped: list[CopyFinding] = []
     index, before, after = await _points(repository, keys, choice, skipped)
     point = before or after
     assert point is not None
@@ -163,7 +163,9 @@ async def make_plan(
     if choice.time_ms is not None:
         plan.findings += _wrong_clocks(keys, index)
         if after is None and choice.time_ms > point.description.taken_ms:
-            plan.findings.append(notice(Kind.BACKUP_ENDS, time=iso(point.description.taken_ms)))
+            plan.findings.append(
+                notice(FindingKind.BACKUP_ENDS, time=iso(point.description.taken_ms))
+            )
     present = _origins(before, after, index)
     if plan.after:
         names = _names_to_follow(point, plan.after, present, choice)
@@ -204,7 +206,10 @@ async def make_plan(
 
 
 async def _points(
-    repository: Repository, keys: PackedList[str], choice: RestoreSelection, skipped: list[Finding]
+    repository: Repository,
+    keys: PackedList[str],
+    choice: RestoreSelection,
+    skipped: list[CopyFinding],
 ) -> tuple[int, RecoveryPoint | None, RecoveryPoint | None]:
     """Find the recovery points just before and after the time that the user wants to restore.
 
@@ -230,7 +235,9 @@ async def _points(
             f"{damage[0]}; the nearest intact recovery point is of {when}: restore it with "
             f"--time {when}, or with --skip-damaged"
         )
-    skipped += [difference(Kind.POINT_DAMAGED, damage=text, time=when) for text in damage[:1]]
+    skipped += [
+        difference(FindingKind.POINT_DAMAGED, damage=text, time=when) for text in damage[:1]
+    ]
     return index, before, after
 
 
@@ -281,7 +288,7 @@ async def _bridge(repository: Repository, keys: PackedList[str], plan: RestorePl
         plan.origins[topic_id] = origin
 
 
-def _left_out(plan: RestorePlan, oldest_key: str, *, is_whole: bool) -> Iterator[Finding]:
+def _left_out(plan: RestorePlan, oldest_key: str, *, is_whole: bool) -> Iterator[CopyFinding]:
     """Report the topics that the recovery points around the time have left out.
 
     It is a difference if that may be a mistake: the backup had the topic, and no `--exclude` names
@@ -297,20 +304,22 @@ def _left_out(plan: RestorePlan, oldest_key: str, *, is_whole: bool) -> Iterator
         if name not in restored:
             if is_whole and last and last.is_kept:
                 yield difference(
-                    Kind.LEFT_OUT, name, ("--topic", name), ("--time", when), time=when
+                    FindingKind.LEFT_OUT, name, ("--topic", name), ("--time", when), time=when
                 )
             elif is_whole:
-                yield notice(Kind.NOT_SELECTED, name)
+                yield notice(FindingKind.NOT_SELECTED, name)
         elif last and last.id not in plan.origins and restored[name] not in plan.chosen_ids:
             # The topic was created again while it was left out, perhaps after the time.
-            yield difference(Kind.LEFT_OUT, name, ("--topic", last.id), ("--time", when), time=when)
+            yield difference(
+                FindingKind.LEFT_OUT, name, ("--topic", last.id), ("--time", when), time=when
+            )
         elif last and last.id in plan.origins and name not in plan.next_points:
             report = difference if is_whole and last.is_kept else notice
-            yield report(Kind.AS_OF, name, why="left out", time=when)
+            yield report(FindingKind.AS_OF, name, why="left out", time=when)
     for name in plan.after.description.unreadable if plan.after else ():
         if name in restored and name not in plan.next_points:
             when = iso(plan.point.description.taken_ms)
-            yield notice(Kind.AS_OF, name, why="unreadable later", time=when)
+            yield notice(FindingKind.AS_OF, name, why="unreadable later", time=when)
 
 
 async def _uncompacted(
@@ -331,12 +340,14 @@ async def _uncompacted(
     return later | await history.last_uncompacted(repository, keys, compacted)
 
 
-def _wrong_clocks(keys: PackedList[str], index: int) -> list[Finding]:
+def _wrong_clocks(keys: PackedList[str], index: int) -> list[CopyFinding]:
     chosen_ms = layout.time_of(keys[max(0, index)])
     for number, key in enumerate(keys):
         ahead_ms = layout.time_of(key) - chosen_ms
         if (ahead_ms if number < index else -ahead_ms) > history.CLOCK_ERROR_MS:
-            return [notice(Kind.WRONG_CLOCK, time=iso(chosen_ms), other=iso(layout.time_of(key)))]
+            return [
+                notice(FindingKind.WRONG_CLOCK, time=iso(chosen_ms), other=iso(layout.time_of(key)))
+            ]
     return []
 
 
@@ -349,9 +360,9 @@ async def _look_for_accidents(
     """
     found = [] if choice.topics else await accidents.of_cluster()
     found += await accidents.of_topics({*plan.origins}, all_records=choice.all_records)
-    losses = [each for each in plan.findings if each.kind is Kind.LEFT_OUT] + found
-    losses = [each for each in losses if each.is_difference or each.kind is Kind.EMPTIED]
-    as_it_is = notice(Kind.AS_IT_IS, "", ("--time", iso(plan.point.description.taken_ms)))
+    losses = [each for each in plan.findings if each.kind is FindingKind.LEFT_OUT] + found
+    losses = [each for each in losses if each.is_difference or each.kind is FindingKind.EMPTIED]
+    as_it_is = notice(FindingKind.AS_IT_IS, "", ("--time", iso(plan.point.description.taken_ms)))
     if losses and not _has_records(plan.description.topics, plan):
         raise NoRecords(losses[0], as_it_is)
     plan.findings += found
@@ -374,7 +385,7 @@ def _name_omissions(plan: RestorePlan) -> None:
     absent_topics = [str(fault) for fault in plan.point.faults if fault.topic not in names]
     for text in (*description.omitted, *absent_topics):
         report = notice if cannot_be_exported(text) else difference
-        plan.findings.append(report(Kind.NOT_SAVED, what=text))
+        plan.findings.append(report(FindingKind.NOT_SAVED, what=text))
 
 
 def _check(
@@ -389,7 +400,7 @@ def _check(
             raise CopyRefused(
                 f"the backup has no records of that time; it was first made at {first}"
             )
-        plan.findings.append(notice(Kind.BACKUP_BEGINS, time=first))
+        plan.findings.append(notice(FindingKind.BACKUP_BEGINS, time=first))
 
 
 def _origins(
@@ -434,7 +445,7 @@ async def _named(
             if not deleted.is_left_out or deleted.name not in plan.point.description.left_out:
                 why = "left out" if deleted.is_left_out else "deleted"
                 when = iso(point.description.taken_ms)
-                plan.findings.append(notice(Kind.AS_OF, deleted.name, why=why, time=when))
+                plan.findings.append(notice(FindingKind.AS_OF, deleted.name, why=why, time=when))
             for topic in point.description.topics:
                 if topic.id == deleted.id:
                     return TopicOrigin(topic, point, None, index)
@@ -471,7 +482,7 @@ async def _holdings(
         if not (is_listed and before):
             await extend_to_time(repository, keys, index, held, time_ms)
         elif any(own.is_partial for own in held.values()):
-            plan.findings.append(notice(Kind.POINT_PARTIAL))
+            plan.findings.append(notice(FindingKind.POINT_PARTIAL))
         found |= held
     if time_ms is not None:
         tables = {id for id, each in plan.origins.items() if each.topic.is_compacted}
@@ -525,11 +536,11 @@ async def _planned(
         ):
             continue
         if fault.kind is CopyFaultKind.TOMBSTONES:
-            plan.findings.append(difference(Kind.FAULT, topic.name, fault=str(fault)))
+            plan.findings.append(difference(FindingKind.FAULT, topic.name, fault=str(fault)))
         else:
-            plan.findings.append(difference(Kind.BEHIND, topic.name, reason=str(fault)))
+            plan.findings.append(difference(FindingKind.BEHIND, topic.name, reason=str(fault)))
     if origin.after and topic.is_compacted and topic.name != plan.description.registry:
-        plan.findings.append(notice(Kind.COMPACTED, topic.name))
+        plan.findings.append(notice(FindingKind.COMPACTED, topic.name))
     # The delay state of a later point counts records as delivered that the restored target topic
     # will not contain. So a state from after the chosen time is not used.
     delay_states = topic.delay_states if origin.before else [None] * len(topic.delay_states)
@@ -554,14 +565,14 @@ async def _partition(
     where = f"{held.topic}-{topic_partition.partition}"
     reason = str(held.fault or f"{where}: offsets from {held.end} on are not copied yet")
 
-    def differs(kind: Kind, *cures: Cure, **facts: object) -> None:
+    def differs(kind: FindingKind, *cures: Cure, **facts: object) -> None:
         number = topic_partition.partition
         plan.findings.append(difference(kind, held.topic, *cures, partition=number, **facts))
 
     if (copy := held.copy) is None:
         plan.segments[topic_partition] = repository.packed(BackupSegment)
-        differs(Kind.NEVER_READ)
-        differs(Kind.BEHIND, reason=reason)
+        differs(FindingKind.NEVER_READ)
+        differs(FindingKind.BEHIND, reason=reason)
         return OffsetSpan(0, 0)
     segments = await repository.segments(layout.folder_of(topic_partition, copy.generation))
     plan.used_generations[topic_partition] = copy.generation
@@ -571,28 +582,30 @@ async def _partition(
         extra = await _deleted_records(repository, plan, topic_partition, segments, copy, start)
         if lacking := [each for each in extra if not each.key]:
             more = f", and {len(lacking) - 1} later range(s)" if lacking[1:] else ""
-            differs(Kind.GAP, offsets=offsets_text(lacking[0].start, lacking[0].end) + more)
+            differs(FindingKind.GAP, offsets=offsets_text(lacking[0].start, lacking[0].end) + more)
     if choice.time_ms is not None and held.source_end_min < end:
         later = OffsetSpan(max(start, held.source_end_min), end)
         end, damage = await cut(repository, segments, later, choice.time_ms)
         if damage is not None:
             if not choice.skips_damage:
                 raise BackupDamaged(f"{where}: {damage.text}")
-            differs(Kind.MAY_END_EARLY, damage=damage.text)
+            differs(FindingKind.MAY_END_EARLY, damage=damage.text)
     if held.skipped:
-        differs(Kind.GAP, offsets=offsets_text(held.skipped.start, held.skipped.stop))
+        differs(FindingKind.GAP, offsets=offsets_text(held.skipped.start, held.skipped.stop))
     if end == held.end and held.obstacle:
         times = [iso(layout.time_of(keys[each.supplier])) for each in (held, *held.successors())]
         # The source may have deleted some of the records by the point that has the last of them.
         topic_id = topic_partition.topic_id
         cures = [plan.options_for(topic_id, "--time", each, "--all-records") for each in times[1:]]
         as_with = f", as with --time {times[0]}" if held.supplier >= 0 else ""
-        differs(Kind.NOT_CONTINUED, *cures, why=held.obstacle, end=end, as_with=as_with)
+        differs(FindingKind.NOT_CONTINUED, *cures, why=held.obstacle, end=end, as_with=as_with)
     elif end == held.end and held.is_partial and held.is_held_back:
         number = topic_partition.partition
-        plan.findings.append(notice(Kind.OPEN_TRANSACTION, held.topic, partition=number, end=end))
+        plan.findings.append(
+            notice(FindingKind.OPEN_TRANSACTION, held.topic, partition=number, end=end)
+        )
     elif end == held.end and held.is_partial:
-        differs(Kind.BEHIND, reason=reason)
+        differs(FindingKind.BEHIND, reason=reason)
     chosen = plan.segments[topic_partition] = repository.packed(
         BackupSegment, chain(extra, cover(segments, start, end))
     )

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from partitions.copy.backup.layout import RecoveryPoint
 from partitions.copy.backup.plan import RestorePlan, RestoreSelection
-from partitions.copy.findings import Cure, Kind, command, difference, notice
+from partitions.copy.findings import Cure, FindingKind, command, difference, notice
 from partitions.copy.model import (
     CopiedGroup,
     CopiedOffset,
@@ -128,13 +128,17 @@ def _within(
                 too_new.append(SourcePartition(topic.id, each.partition))
         elif each.offset > span.end:
             found.append(
-                difference(Kind.GROUP_PAST_END, name, where=where, offset=each.offset, end=span.end)
+                difference(
+                    FindingKind.GROUP_PAST_END, name, where=where, offset=each.offset, end=span.end
+                )
             )
         if each.done:
-            found.append(difference(Kind.REDELIVERED, name, where=where, repeats=each.repeats_text))
+            found.append(
+                difference(FindingKind.REDELIVERED, name, where=where, repeats=each.repeats_text)
+            )
         if group.is_share and each.offset < span.end:
-            found.append(notice(Kind.COUNTS_RESTART))
+            found.append(notice(FindingKind.COUNTS_RESTART))
         kept.append(replace(each, offset=min(each.offset, span.end)))
     if too_new:
-        found.append(notice(Kind.GROUP_TOO_NEW, name, to_earliest(name, too_new, topics)))
+        found.append(notice(FindingKind.GROUP_TOO_NEW, name, to_earliest(name, too_new, topics)))
     return kept

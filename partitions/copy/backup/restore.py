@@ -33,7 +33,14 @@ from partitions.copy.cluster.describing import Entries
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.comparison import CopyComparison, CopyVerdict
 from partitions.copy.copier import Copier
-from partitions.copy.findings import Finding, Kind, command, config_options, difference, notice
+from partitions.copy.findings import (
+    CopyFinding,
+    FindingKind,
+    command,
+    config_options,
+    difference,
+    notice,
+)
 from partitions.copy.model import (
     SCHEMAS,
     BackupDamaged,
@@ -122,7 +129,7 @@ class BackupRestore:
         self._further_credentials: list[CopiedUser] = []
 
     @property
-    def findings(self) -> list[Finding]:
+    def findings(self) -> list[CopyFinding]:
         """Return all that the user should know about the restore so far, each thing once."""
         found = (*self.plan.findings, *self.target.differences.values())
         return list({str(each): each for each in found}.values())
@@ -363,12 +370,16 @@ class BackupRestore:
                 continue
             if key in given:
                 setting = f"{key}={given[key]}"
-                plan.findings.append(notice(Kind.RETENTION_DELETES, topic.name, setting=setting))
+                plan.findings.append(
+                    notice(FindingKind.RETENTION_DELETES, topic.name, setting=setting)
+                )
                 continue
             given[key], option = "-1", config_options({key: saved[key]})
             cures = command("topic alter", topic.name, *option), plan.options_for(topic.id, *option)
             plan.findings.append(
-                difference(Kind.RETENTION_LIFTED, topic.name, *cures, key=key, value=saved[key])
+                difference(
+                    FindingKind.RETENTION_LIFTED, topic.name, *cures, key=key, value=saved[key]
+                )
             )
         return replace(topic, settings=topic.settings | given)
 
@@ -383,13 +394,13 @@ class BackupRestore:
         if not self._choice.all_records:
             ways = ("--all-records",), ("--time", facts["time"])
             cures = [plan.options_for(topic.id, *each) for each in ways]
-            plan.findings.append(notice(Kind.BECAME_COMPACTED, topic.name, *cures, **facts))
+            plan.findings.append(notice(FindingKind.BECAME_COMPACTED, topic.name, *cures, **facts))
             return {}
         keeping = {key: value for key, value in KEEP_EVERYTHING.items() if key not in given}
         facts["changes"] = ", ".join(f"{key} is {value}" for key, value in keeping.items())
         former = config_options({key: saved[key] for key in keeping if key in saved})
         back = command("topic alter", topic.name, *former)
-        plan.findings.append(difference(Kind.COMPACTION_LIFTED, topic.name, back, **facts))
+        plan.findings.append(difference(FindingKind.COMPACTION_LIFTED, topic.name, back, **facts))
         return keeping
 
     async def _try_topics(
@@ -429,7 +440,7 @@ class BackupRestore:
             later = await self._users_of(plan.after) if saved else []
             before = replace(plan.point.description, users=saved)
             after = replace(plan.after.description, users=saved if later is None else later)
-            unknown = [notice(Kind.USERS_UNKNOWN)] if later is None else []
+            unknown = [notice(FindingKind.USERS_UNKNOWN)] if later is None else []
             found = [*changes.of_cluster(before, after), *unknown]
             plan.findings += changes.between(before, after, found)
 
@@ -465,7 +476,7 @@ class BackupRestore:
         if file is None:
             return None
         if file.is_encrypted and self._options.without_credentials:
-            self.plan.findings.append(notice(Kind.WITHOUT_CREDENTIALS, name, what=what))
+            self.plan.findings.append(notice(FindingKind.WITHOUT_CREDENTIALS, name, what=what))
             return None
         try:
             data = await self._repository.get(file.key, file.size)
@@ -504,7 +515,7 @@ class BackupRestore:
         self._adds_schemas = bool([*self.additions.lacking(self._registry, self._schema_differs)])
 
     def _schema_differs(self, text: str) -> None:
-        self.target.differs(difference(Kind.SCHEMA_DIFFERS, schema=text))
+        self.target.differs(difference(FindingKind.SCHEMA_DIFFERS, schema=text))
 
     def _damaged(self, name: str, damage: str) -> None:
-        self.plan.findings.append(difference(Kind.DAMAGE, name, damage=damage))
+        self.plan.findings.append(difference(FindingKind.DAMAGE, name, damage=damage))

@@ -14,7 +14,7 @@ from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import read_segment
 from partitions.copy.cluster import registry_topic, schemas
 from partitions.copy.cluster.schemas import RegistryHistory
-from partitions.copy.findings import Kind, difference
+from partitions.copy.findings import FindingKind, difference
 from partitions.copy.model import (
     BackupDamaged,
     CopyFaultCause,
@@ -74,10 +74,12 @@ class SavedSchemas:
             self._histories[key] = await self._replay(points)
         history = self._histories[key]
         if whole and (count := history.state.skipped):
-            plan.findings.append(difference(Kind.SCHEMAS_UNUSABLE, origin.topic.name, count=count))
+            plan.findings.append(
+                difference(FindingKind.SCHEMAS_UNUSABLE, origin.topic.name, count=count)
+            )
         for subject, number in history.missed:
             if whole or subject in (f"{origin.topic.name}-key", f"{origin.topic.name}-value"):
-                plan.findings.append(difference(Kind.SCHEMA_LOST, subject, version=number))
+                plan.findings.append(difference(FindingKind.SCHEMA_LOST, subject, version=number))
         return history
 
     async def _replay(self, points: list[RecoveryPoint]) -> RegistryHistory:
@@ -111,7 +113,7 @@ class SavedSchemas:
             if last_folder not in ("", folder) and history.state.skipped > skipped:
                 count = history.state.skipped
                 self._plan.findings.append(
-                    difference(Kind.SCHEMAS_UNUSABLE, topic.name, count=count)
+                    difference(FindingKind.SCHEMAS_UNUSABLE, topic.name, count=count)
                 )
             last_id, last_folder, last_end, last_ms = topic.id, folder, span.end, taken_ms
         return history
@@ -149,4 +151,4 @@ class SavedSchemas:
             raise BackupDamaged(f"{name}: {cause.text}")
         # The copier names the damage in the topics that it copies.
         if all(topic.name != name for topic in self._plan.description.topics):
-            self._plan.findings.append(difference(Kind.DAMAGE, name, damage=cause.text))
+            self._plan.findings.append(difference(FindingKind.DAMAGE, name, damage=cause.text))

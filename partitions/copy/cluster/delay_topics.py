@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from partitions.client import Client, ClientError, TopicPartition, configs, delays, imports
-from partitions.copy.findings import Finding, Kind, command, difference
+from partitions.copy.findings import CopyFinding, FindingKind, command, difference
 from partitions.copy.model import CopyUnavailable, DelayState, SourceTopic, pages
 from partitions.errors import ErrorCode
 
@@ -73,7 +73,7 @@ async def write_states(client: Client, states: Mapping[TopicPartition, bytes]) -
 
 async def open_topics(
     client: Client, names: Iterable[str], targets: Mapping[str, str]
-) -> list[Finding]:
+) -> list[CopyFinding]:
     """Open mirrored or restored topics to producers, and let the delay topics among them start
     delivering. `targets` maps each delay topic to the topic that receives its due records.
 
@@ -93,14 +93,14 @@ async def open_topics(
     return refused
 
 
-def unbound(delay_topic: str, target: str, why: str) -> Finding:
+def unbound(delay_topic: str, target: str, why: str) -> CopyFinding:
     """Return the warning for a delay topic that is opened without a target, and so delivers
     nothing."""
     cure = command("topic alter", delay_topic, "--config", f"{DELAY_TARGET}={target}")
-    return difference(Kind.DELAY_UNBOUND, delay_topic, cure, why=why)
+    return difference(FindingKind.DELAY_UNBOUND, delay_topic, cure, why=why)
 
 
-def stateless(delay_topic: str, *, redelivers: bool) -> Finding:
+def stateless(delay_topic: str, *, redelivers: bool) -> CopyFinding:
     """Return the warning for a delay topic whose copy does not say which records were already
     delivered."""
     effect = (
@@ -108,14 +108,14 @@ def stateless(delay_topic: str, *, redelivers: bool) -> Finding:
         if redelivers
         else "it delivers only new records; --redeliver delivers all the old ones too"
     )
-    return difference(Kind.DELAY_STATELESS, delay_topic, effect=effect)
+    return difference(FindingKind.DELAY_STATELESS, delay_topic, effect=effect)
 
 
-def repeats(delay_topic: str, target: str) -> Finding:
+def repeats(delay_topic: str, target: str) -> CopyFinding:
     """Return the warning that a restored or mirrored delay topic may deliver some records twice.
     That happens if its list of delivered records was read before the last deliveries that were
     copied with its target topic."""
-    return difference(Kind.DELAY_REPEATS, delay_topic, target=target)
+    return difference(FindingKind.DELAY_REPEATS, delay_topic, target=target)
 
 
 def for_restore(
@@ -126,7 +126,7 @@ def for_restore(
     keeps_target: bool,
     redelivers: bool,
     is_cut: bool,
-    differs: Callable[[Finding], None],
+    differs: Callable[[CopyFinding], None],
 ) -> list[SourceTopic]:
     """Return the topics to restore, with each delay topic set to deliver its due records into the
     restored copy of its target topic.

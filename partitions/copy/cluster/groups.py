@@ -17,7 +17,7 @@ from partitions.client.groups import progress, resets
 from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.progress import GroupPosition
 from partitions.copy.cluster.state import StateWriter
-from partitions.copy.findings import Kind, difference
+from partitions.copy.findings import FindingKind, difference
 from partitions.copy.model import CopiedGroup, CopiedOffset, pages
 from partitions.errors import ErrorCode
 
@@ -107,5 +107,7 @@ class GroupWriter:
             elif present[topic_partition].offset != each.offset:
                 where = f"{topic_partition.topic}-{topic_partition.partition}"
                 facts = {"offset": present[topic_partition].offset, "wanted": each.offset}
-                self._state.differs(difference(Kind.OFFSET_KEPT, group.name, where=where, **facts))
+                self._state.differs(
+                    difference(FindingKind.OFFSET_KEPT, group.name, where=where, **facts)
+                )
         await commit(self._client, group, changes)

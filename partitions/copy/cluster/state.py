@@ -52,7 +52,7 @@ from partitions.copy import entries
 from partitions.copy.cluster import describing, settings
 from partitions.copy.cluster.journal import INHERITED, MirrorJournal
 from partitions.copy.entries import ClusterEntry
-from partitions.copy.findings import Finding, Kind, difference
+from partitions.copy.findings import CopyFinding, FindingKind, difference
 from partitions.copy.in_use import InUse
 from partitions.copy.model import (
     AclBinding,
@@ -85,7 +85,7 @@ class StateWriter:
         journal: MirrorJournal | None,
         *,
         acting: Collection[str],
-        differs: Callable[[Finding | str], None],
+        differs: Callable[[CopyFinding | str], None],
         in_use: Callable[[ClusterDescription, CopySubject], Awaitable[InUse]] | None = None,
     ) -> None:
         """Prepare to write to the cluster of `client`. `journal` is a mirror's record of what it
@@ -121,7 +121,7 @@ class StateWriter:
                 raise
             self.refusals += error.code not in HAS_MEMBERS
             why = "it has members here" if error.code in HAS_MEMBERS else error.reason
-            self.differs(difference(Kind.REFUSED, what, reason=why, code=error.code.name))
+            self.differs(difference(FindingKind.REFUSED, what, reason=why, code=error.code.name))
 
     async def _reconcile(
         self,
@@ -155,7 +155,7 @@ class StateWriter:
         for key, entry in wanted.items():
             if key not in equal and entry.name in foreign:
                 text = entries.kept_text(foreign[entry.name], entry)
-                self.differs(difference(Kind.VALUE_KEPT, entry.name, kept=text))
+                self.differs(difference(FindingKind.VALUE_KEPT, entry.name, kept=text))
             elif key not in equal:
                 changes[key] = entry
         # Step 2: find the claimed keys that the source has removed. A setting that an earlier run
@@ -247,7 +247,7 @@ class StateWriter:
                 if key not in present and entry.thing[1] not in self._acting:
                     setting = f"{entry.thing[1]}={entry.value}"
                     why = f"{setting} is left out, because there are other topics"
-                    self.differs(difference(Kind.SETTING_LEFT_OUT, "cluster", reason=why))
+                    self.differs(difference(FindingKind.SETTING_LEFT_OUT, "cluster", reason=why))
                     del wanted[key]
         write = partial(self._write_settings, ConfigOwnerType.BROKER)
         await self._reconcile(source, CopySubject.SETTING, wanted, read, write)
@@ -273,7 +273,7 @@ class StateWriter:
         """Return the settings of `what` that may be copied, and report the others."""
 
         def left_out(reason: str) -> None:
-            self.differs(difference(Kind.SETTING_LEFT_OUT, what, reason=reason))
+            self.differs(difference(FindingKind.SETTING_LEFT_OUT, what, reason=reason))
 
         return settings.accepted(given, definition, self._acting, left_out)
 

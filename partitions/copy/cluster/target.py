@@ -35,7 +35,7 @@ from partitions.copy.cluster.groups import GroupWriter, Offsets
 from partitions.copy.cluster.journal import MirrorJournal
 from partitions.copy.cluster.state import StateWriter
 from partitions.copy.comparison import CopyComparison, compare
-from partitions.copy.findings import Finding, Kind, difference
+from partitions.copy.findings import CopyFinding, FindingKind, difference
 from partitions.copy.in_use import InUse
 from partitions.copy.model import (
     JOURNAL,
@@ -88,7 +88,7 @@ class ClusterTarget:
         - `restore` has a restore's arguments. They are stored in each topic's setting
           `import.source`, so that different restores of one topic are told apart.
         """
-        self.differences: dict[str, Finding] = {}
+        self.differences: dict[str, CopyFinding] = {}
         """Each way in which the target differs from the source, by its message."""
         self._client = client
         self._replication_factor = replication_factor
@@ -108,10 +108,10 @@ class ClusterTarget:
         self._delay_states: dict[SourcePartition, bytes] = {}
         self._starts: dict[SourcePartition, int] = {}
 
-    def differs(self, found: Finding | str) -> None:
+    def differs(self, found: CopyFinding | str) -> None:
         """Record a way in which the target differs from the source."""
         if isinstance(found, str):
-            found = difference(Kind.UNEQUAL, text=found)
+            found = difference(FindingKind.UNEQUAL, text=found)
         self.differences[str(found)] = found
 
     def copy_state(self, source: ClusterDescription, topic: SourceTopic) -> CopyState:
@@ -262,7 +262,7 @@ class ClusterTarget:
         if topic.replication_factor > brokers:
             wanted = topic.replication_factor
             self.differs(
-                difference(Kind.FEWER_REPLICAS, topic.name, replicas=brokers, wanted=wanted)
+                difference(FindingKind.FEWER_REPLICAS, topic.name, replicas=brokers, wanted=wanted)
             )
         return min(topic.replication_factor, brokers)
 

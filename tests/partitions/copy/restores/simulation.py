@@ -27,7 +27,7 @@ from partitions.copy.backup.plan import NoRecords
 from partitions.copy.backup.restore import RestoreOptions
 from partitions.copy.cluster import describing, schemas
 from partitions.copy.cluster import source as cluster_source
-from partitions.copy.findings import Kind, cure_text
+from partitions.copy.findings import FindingKind, cure_text
 from partitions.copy.model import CopyRefused
 from partitions.testing import network
 from partitions.testing.logs import quiet_logs
@@ -62,8 +62,19 @@ BROKERS = {
     "transaction.state.log.num.partitions": "1",
     "share.coordinator.state.topic.num.partitions": "1",
 }
-ROUTINE = {Kind.BACKUP_ENDS, Kind.BACKUP_BEGINS, Kind.COUNTS_RESTART, Kind.COMPACTED}
-ROUTINE |= {Kind.ACL_REVOKED, Kind.USER_REVOKED, Kind.ENTRY_CHANGED, Kind.NOT_SELECTED, Kind.AS_OF}
+ROUTINE = {
+    FindingKind.BACKUP_ENDS,
+    FindingKind.BACKUP_BEGINS,
+    FindingKind.COUNTS_RESTART,
+    FindingKind.COMPACTED,
+}
+ROUTINE |= {
+    FindingKind.ACL_REVOKED,
+    FindingKind.USER_REVOKED,
+    FindingKind.ENTRY_CHANGED,
+    FindingKind.NOT_SELECTED,
+    FindingKind.AS_OF,
+}
 """The notices that a life without accidents may get."""
 GROUP = configs.ConfigOwnerType.GROUP
 SHARE_RESET = "share.auto.offset.reset"
@@ -268,13 +279,13 @@ class Run:
     def _check_silence(self, outcome, overall):
         self.counts["restores without accidents"] += 1
         # The source's cleaner also runs by itself, and then a full backup has fewer records.
-        routine = ROUTINE | ({Kind.OLDER_COPY} if overall.has_older_records() else set())
+        routine = ROUTINE | ({FindingKind.OLDER_COPY} if overall.has_older_records() else set())
         # Once a prune has removed an excluded topic, the offsets of its groups are really lost.
         is_dropped = any(not overall.about(name=name).before for name in overall.before.left_out)
         unusual = [
             str(each)
             for each in outcome.findings
-            if not (is_dropped and each.kind is Kind.GROUP_STARTED)
+            if not (is_dropped and each.kind is FindingKind.GROUP_STARTED)
             if each.is_difference or not (each.kind in routine or each.subject.startswith("debug-"))
         ]
         assert not unusual and not outcome.is_refused, f"false alarm: {unusual}"
@@ -283,7 +294,7 @@ class Run:
         if outcome.command.topics or outcome.is_refused or len(expected.neighbours) < 2:
             return
         before, after = [self.source.points[each.key][1].access for each in expected.neighbours]
-        kinds = Kind.ACL_REVOKED, Kind.USER_REVOKED
+        kinds = FindingKind.ACL_REVOKED, FindingKind.USER_REVOKED
         named = [each.subject.split() for each in outcome.findings if each.kind in kinds]
         found = {name for name in before | after if any(name in words for words in named)}
         assert found == before - after, f"access is back in silence: {before - after}, not {found}"
@@ -453,7 +464,7 @@ class Run:
         if not lasting:
             return
         for each in outcome.findings:
-            if each.is_difference and each.kind is Kind.DELETES_SOONER:
+            if each.is_difference and each.kind is FindingKind.DELETES_SOONER:
                 await self._run(each.cures[0])
         skip_time(self.random.choice([20, 90]) * HOUR_MS)
         await clean(self.site.target)

@@ -13,7 +13,7 @@ from cli.commands.backup.restore import _show
 from partitions.copy.backup import changes
 from partitions.copy.backup.cutting import NewCopy, Verdict, choose
 from partitions.copy.backup.layout import RecoveryPoint
-from partitions.copy.findings import Kind, command, difference, notice, summary
+from partitions.copy.findings import FindingKind, command, difference, notice, summary
 from partitions.copy.model import (
     AclBinding,
     ClusterDescription,
@@ -155,11 +155,11 @@ def test_each_part_of_a_recovery_point_is_compared_or_has_a_reason():
 @pytest.mark.parametrize(
     ("later", "kind"),
     [
-        ({"acls": []}, Kind.ACL_REVOKED),
-        ({"acls": [ACL, replace(ACL, permission=2)]}, Kind.ACL_REVOKED),
-        ({"acls": [ACL, replace(ACL, operation=4)]}, Kind.ENTRY_CHANGED),
-        ({"users": []}, Kind.USER_REVOKED),
-        ({"users": [replace(USER, salt=b"new")]}, Kind.USER_REVOKED),
+        ({"acls": []}, FindingKind.ACL_REVOKED),
+        ({"acls": [ACL, replace(ACL, permission=2)]}, FindingKind.ACL_REVOKED),
+        ({"acls": [ACL, replace(ACL, operation=4)]}, FindingKind.ENTRY_CHANGED),
+        ({"users": []}, FindingKind.USER_REVOKED),
+        ({"users": [replace(USER, salt=b"new")]}, FindingKind.USER_REVOKED),
         ({"acls": [], "users": [], "unseen": [CopySubject.ACL, CopySubject.USER]}, None),
     ],
 )
@@ -220,11 +220,11 @@ TIMES = {"earlier": "EARLIER", "later": "LATER"}
 
 def started(report, name):
     cure = command("group reset-offsets", name, "--execute")
-    return report(Kind.GROUP_STARTED, name, cure, topics="t", **TIMES)
+    return report(FindingKind.GROUP_STARTED, name, cure, topics="t", **TIMES)
 
 
 def test_a_difference_comes_before_one_paragraph_of_many_notices():
-    lost = difference(Kind.GAP, "t", partition=0, offsets="offset 3")
+    lost = difference(FindingKind.GAP, "t", partition=0, offsets="offset 3")
     lines = summary([*[started(notice, f"g{number}") for number in range(200)], lost])
     assert lines[0] == "quorate: differs: t-0: the backup does not have offset 3"
     assert lines[2] == "  200 of this kind, also: g1, g2, g3, g4 and 195 more"
@@ -244,7 +244,7 @@ def test_each_of_a_few_differences_has_its_command():
 @pytest.mark.parametrize("length", [8, 5000])
 def test_any_restore_fits_on_two_screens(length, capsys):
     findings = []
-    for kind in Kind:
+    for kind in FindingKind:
         names = {name for _, name, _, _ in Formatter().parse(kind.value) if name}
         facts = dict.fromkeys(names - {"subject", "cures", "0", "1"}, "x")
         cures = ("--time", "1"), ("--time", "2")

@@ -19,7 +19,7 @@ from partitions.client.groups.descriptions import GroupProtocol
 from partitions.copy.backup import cutting, holdings, layout, older_copies, pruning
 from partitions.copy.backup.restore import RestoreOptions
 from partitions.copy.cluster import schemas
-from partitions.copy.findings import Kind
+from partitions.copy.findings import FindingKind
 from partitions.records import Record
 from partitions.testing.reading import visible
 from tests.partitions.copy.kit import (
@@ -246,7 +246,9 @@ def test_a_fresh_copy_that_has_lost_a_key_does_not_replace_the_old_one(policy):
         await site.backup(is_full=True)
         done = await site.restore(time_ms=time_ms)
         assert await values(site.new, "t") == [b"old"], "a key is lost"
-        assert [each.kind for each in done.findings if each.is_difference] == [Kind.NOT_CONTINUED]
+        assert [each.kind for each in done.findings if each.is_difference] == [
+            FindingKind.NOT_CONTINUED
+        ]
 
     tell(story)
 
@@ -277,7 +279,7 @@ def test_a_time_has_the_schemas_that_a_fresh_copy_has_lost(deleted, chosen):
         done = await site.restore(time_ms=time_ms, topics=chosen)
         found = (await schemas.read_registry(site.new)).subjects["t-value"]
         assert sorted(found) == [1, 2][: 3 - deleted]
-        assert [each.kind for each in done.findings] == [Kind.SCHEMA_LOST] * (deleted == 2)
+        assert [each.kind for each in done.findings] == [FindingKind.SCHEMA_LOST] * (deleted == 2)
 
     tell(story)
 
@@ -323,7 +325,7 @@ def test_a_later_point_whose_users_cannot_be_read_is_a_notice(later):
         options = RestoreOptions(passphrase=secret("same"))
         done = await site.restore(time_ms=time_ms, options=options)
         found = [(each.kind, each.is_difference) for each in done.findings]
-        assert found == [(Kind.USERS_UNKNOWN, False)] * (later != "same")
+        assert found == [(FindingKind.USERS_UNKNOWN, False)] * (later != "same")
 
     tell(story)
 
