@@ -1,4 +1,4 @@
-"""Keeps clients from changing internal topics, and from deleting the schema registry's topic."""
+"""Keeps clients from changing internal topics, and from ruining the schema registry's topic."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ __all__ = [
     "TRANSACTION_STATE",
     "check_not_internal",
     "check_registry_can_go",
+    "check_registry_can_grow",
 ]
 
 
@@ -45,4 +46,14 @@ def check_registry_can_go(topic: str, cleanup_policy: str | None, *, is_copy: bo
             f"{topic} has the schemas of the schema registry: without it, records that refer to a "
             "schema cannot be decoded. To delete it anyway, first run `quorate topic "
             f"alter {shell_word(topic)} --config cleanup.policy=delete`",
+        )
+
+
+def check_registry_can_grow(topic: str, cleanup_policy: str | None) -> None:
+    """Raise POLICY_VIOLATION if the schema registry's topic is compacted, and so may be in use."""
+    if cleanup_policy == "compact":
+        raise KafkaError(
+            ErrorCode.POLICY_VIOLATION,
+            f"{topic} has the schemas of the schema registry, which only starts if that topic has "
+            "one partition; partitions cannot be removed again",
         )

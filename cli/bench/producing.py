@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from cli.bench.plan import MeasurementLength
 from cli.bench.statistics import Timeline
+from partitions.tools.librdkafka.clients import told
 
 if TYPE_CHECKING:
     from confluent_kafka import KafkaError, Message, Producer
@@ -51,7 +52,7 @@ class Deliveries:
             self.good += 1
         else:
             self.bad += 1
-            self.last_error = f"{error.str()} [{error.name()}]"
+            self.last_error = told(error, writes=True)
 
 
 class Produced(NamedTuple):

@@ -94,7 +94,7 @@ def run_round(target: Target, plan: BenchPlan, title: str, check: Callable[[], o
 
 
 def _refused(error: KafkaError) -> Failed:
-    text = f"the producer refuses a record: {clients.told(error)}"
+    text = f"the producer refuses a record: {clients.told(error, writes=True)}"
     if error.code() == KafkaError.MSG_SIZE_TOO_LARGE:
         text += "; raise -X message.max.bytes, and the topic's --config max.message.bytes"
     return Failed(text)
@@ -213,7 +213,7 @@ class _Measuring:
         counts = plan.warmup.at(per_second), max(plan.counted.at(per_second), 1)
 
         def report(number: int, error: KafkaError | None, message: Message) -> None:
-            pacer.acknowledged(number, "" if error is None else clients.told(error))
+            pacer.acknowledged(number, "" if error is None else clients.told(error, writes=True))
 
         def send(number: int) -> bool:
             value, key = plan.values[number % len(plan.values)], marker + _NUMBER.pack(number)

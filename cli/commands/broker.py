@@ -77,7 +77,10 @@ def list_brokers(output: str, target: Target) -> None:
     columns = {"id": "BROKER", "address": "ADDRESS", "rack": "RACK", "state": "STATE"}
     rows = run(target, listed)
     emit_rows(output, rows, columns | {"role": "ROLE"})
-    if any(row["role"] is None and row["unknown"]["role"] != "denied" for row in rows):
+    unknown = {row["unknown"]["role"] for row in rows if row["role"] is None}
+    if "denied" in unknown:
+        note("quorate: roles are not shown: that takes the permission DESCRIBE on the cluster")
+    elif unknown:
         note(
             "quorate: warning: no controller has responded, so the states may be out of date; "
             "`quorate cluster status` asks each broker"

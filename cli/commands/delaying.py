@@ -100,9 +100,9 @@ def delay_topic_for(
     from partitions.tools.admin import delays
     from partitions.tools.admin.connecting import run
 
-    delay_topics = run(
-        target, delays.delay_topics_of if creates else delays.required_delay_topics, topic
-    )
+    delay_topics = run(target, delays.delay_topics_of, topic)
+    if not delay_topics and not creates:
+        delay_topics = run(target, delays.required_delay_topics, topic)
     if delay_topics:
         delay_topic = delay_topics[0]
     else:
@@ -121,7 +121,10 @@ def delay_topic_for(
             "delay topic has a default delay"
         )
     if delay_topic.target_partitions is None:
-        note(f"quorate: warning: the target {delay_topic.target} is deleted, or hidden from you")
+        note(
+            f"quorate: warning: the target {delay_topic.target} is deleted, or hidden from you: to "
+            "see it takes the permission DESCRIBE on the topic"
+        )
     elif delay_topic.target_partitions != delay_topic.partitions:
         total = f"--total {delay_topic.target_partitions}"
         note(

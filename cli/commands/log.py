@@ -17,7 +17,7 @@ from cli.input.paths import UserPath
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_rows, note
 from partitions.tools.admin.topic_partitions import PartitionSelection
-from partitions.tools.errors import PreconditionFailed
+from partitions.tools.errors import Denied, PreconditionFailed
 from partitions.tools.words import size
 
 if TYPE_CHECKING:
@@ -114,6 +114,8 @@ def _emit_tables(rows: list[LogDirRow], partitions: bool) -> None:
     for row in rows:
         if row["reason"]:
             note(f"broker {row['id']} ({row['address']}): {row['reason']}")
+    if any(row.get("error_kind") == Denied.kind for row in rows):
+        note("quorate: that takes the permission DESCRIBE on the cluster")
 
 
 def _with_units(rows: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:

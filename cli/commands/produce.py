@@ -118,7 +118,7 @@ class Tally:
         """Count a record that was not acknowledged, and remember the reason and advice for the
         summary."""
         self.failed += 1
-        reason = clients.told(error)
+        reason = clients.told(error, writes=True)
         self.kinds.add(TimedOut if "TIMED_OUT" in error.name() else type_of(error.code()))
         # librdkafka drops the broker's message, and may report a bad timestamp as INVALID_RECORD.
         if error.name() in ("INVALID_RECORD", "INVALID_TIMESTAMP"):
@@ -517,6 +517,8 @@ def require_topic(
 
 def flush(client: Producer, limit_s: float, logins: FailedLogins) -> int:
     """Wait for all delivery reports; returns how many are missing after `limit_s`."""
+    from confluent_kafka import KafkaException
+
     deadline = time.monotonic() + limit_s
     left = len(client)
     wanted = (
@@ -524,7 +526,11 @@ def flush(client: Producer, limit_s: float, logins: FailedLogins) -> int:
     )
     with Interrupts() as interrupts, waiting(wanted) as notice:
         while left and time.monotonic() < deadline:
-            left = client.flush(FLUSH_S)
+            try:
+                left = client.flush(FLUSH_S)
+            except KafkaException as error:  # A fatal one, such as the denial of a producer id.
+                reason = clients.told(error.args[0], writes=True)
+                raise type_of(error.args[0].code())(f"the producer has stopped: {reason}") from None
             interrupts.check()
             if logins.reason:
                 notice.cancel()  # The replicas are not to blame.
@@ -584,7 +590,8 @@ def _refused(tally: Tally, error: KafkaError) -> Failed:
         advice = "; -X message.max.bytes=10MB and the topic's max.message.bytes allow larger ones"
     elif error.code() == error._UNKNOWN_PARTITION:
         advice = "; the topic lacks the partition of this line: choose one with --partition"
-    return type_of(error.code())(f"stopped at record {tally.sent}: {clients.told(error)}{advice}")
+    reason = clients.told(error, writes=True)
+    return type_of(error.code())(f"stopped at record {tally.sent}: {reason}{advice}")
 
 
 def _encoded(text: str | None) -> bytes | None:

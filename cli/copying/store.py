@@ -116,7 +116,8 @@ class BrokersStore:
         except ClientError as error:
             if error.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
                 return StoreBackup(
-                    omitted="this user may not ask whether there is a key-value store"
+                    omitted="this user may not ask whether there is a key-value store: it needs "
+                    "DESCRIBE_CONFIGS on the cluster"
                 )
             return StoreBackup(
                 omitted=f"the key-value store was not found: {error}", has_failed=True

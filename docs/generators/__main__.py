@@ -9,6 +9,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = {
     "apis": "apis.md",
+    "command_acls": "command-acls.md",
     "commands": "cli.md",
     "metrics": "metrics.md",
     "settings": "configuration.md",

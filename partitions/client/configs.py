@@ -6,7 +6,8 @@ from collections.abc import Container, Iterable, Mapping, Sequence
 from enum import IntEnum
 
 from partitions import wire
-from partitions.client.client import Client
+from partitions.client.client import ALL_ERRORS, Client
+from partitions.client.errors import DENIED_ON
 from partitions.client.routing import ANY, CONTROLLER, Destination
 
 
@@ -47,19 +48,42 @@ async def describe(
     A broker only describes its own broker settings. `in_detail` adds synonyms and documentation.
     `wait_s` is extra time for the response.
     """
+    request = _request(kind, names, keys, in_detail=in_detail)
+    return {
+        result.resource_name: {each.name: each for each in result.configs}
+        for result in (await client.request(to, request, accept=accept, wait_s=wait_s)).results
+    }
+
+
+async def readable(
+    client: Client, kind: ConfigOwnerType, names: Iterable[str], keys: Sequence[str] | None = None
+) -> dict[str, dict[str, wire.describe_configs.DescribeConfigsResourceResult]]:
+    """Return the settings as `describe` does, but leave out the resources on which the user lacks
+    DESCRIBE_CONFIGS. One with another error, such as a deleted topic, has no settings."""
+    request = _request(kind, names, keys)
+    return {
+        result.resource_name: {each.name: each for each in result.configs}
+        for result in (await client.request(ANY, request, accept=ALL_ERRORS)).results
+        if result.error_code not in DENIED_ON
+    }
+
+
+def _request(
+    kind: ConfigOwnerType,
+    names: Iterable[str],
+    keys: Sequence[str] | None,
+    *,
+    in_detail: bool = False,
+) -> wire.describe_configs.DescribeConfigsRequest:
     resources = [
         wire.describe_configs.DescribeConfigsResource(
             resource_type=kind, resource_name=name, configuration_keys=keys
         )
         for name in names
     ]
-    request = wire.describe_configs.DescribeConfigsRequest(
+    return wire.describe_configs.DescribeConfigsRequest(
         resources=resources, include_synonyms=in_detail, include_documentation=in_detail
     )
-    return {
-        result.resource_name: {each.name: each for each in result.configs}
-        for result in (await client.request(to, request, accept=accept, wait_s=wait_s)).results
-    }
 
 
 async def alter(

@@ -28,7 +28,7 @@ UNDECIDED: Final = frozenset(
 )
 """After these error codes, a write may still take effect. That includes NOT_LEADER_OR_FOLLOWER,
 which a broker also returns when it has lost the leadership with the write already in its log."""
-_DENIED_ON: Final[Mapping[int, str]] = {
+DENIED_ON: Final[Mapping[int, str]] = {
     code: code.name.removesuffix("_AUTHORIZATION_FAILED")
     for code in ErrorCode
     if code.name.endswith("_AUTHORIZATION_FAILED")
@@ -141,7 +141,7 @@ class ClientError(Exception):
 
 def missing_permission(api: wire.ApiKey, code: int) -> str | None:
     """Word a denial of this API as brokers do, or return None if `code` is not a denial."""
-    if (resource := _DENIED_ON.get(code)) is None:
+    if (resource := DENIED_ON.get(code)) is None:
         return None
     from partitions.wire.permissions import PERMISSIONS  # Most commands never need it.
 

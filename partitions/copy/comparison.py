@@ -20,6 +20,7 @@ from partitions.copy.cluster import settings
 from partitions.copy.entries import ClusterEntry, Made
 from partitions.copy.in_use import InUse
 from partitions.copy.model import (
+    NOT_READ,
     OVERTAKEN_ENDING,
     UNREADABLE,
     ClusterDescription,
@@ -145,12 +146,20 @@ def compare(
         topic.id: (topic, copies[topic.name]) for topic in source.topics if topic.name in copies
     }
     groups = {(group.name, group.is_share): group for group in copy.groups}
+    has_lacking_groups = False
     for group in source.groups:
         if group.offsets:
             own = list(_group(group, groups.get((group.name, group.is_share)), pairs))
+            has_lacking_groups |= bool(own)
             found += own or [ComparisonFinding(CopySubject.GROUP, CopyVerdict.EQUAL)]
+    for text in copy.denied if has_lacking_groups else ():
+        found.append(ComparisonFinding(None, CopyVerdict.NOTICE, f"in the target, {text}"))
     present = entries.of_description(copy)
     for subject, wanted in entries.of_description(source).items():
+        if wanted and NOT_READ.get(subject) in copy.omitted:
+            text = f"in the target, {NOT_READ[subject]}"
+            found.append(ComparisonFinding(subject, CopyVerdict.DIFFERENT, text))
+            continue
         written = (made or {}).get(subject, {})
         kept = in_use.kept(subject, wanted, present[subject], written) if in_use else {}
         found += _entries(subject, wanted, present[subject], written, kept)
@@ -219,10 +228,10 @@ def _delay_state(topic: SourceTopic, copy: SourceTopic, number: int) -> tuple[Co
     if state is None or (
         state.data and (copied is None or not delays.includes(copied.data, state.data))
     ):
-        return (
-            CopyVerdict.BEHIND,
-            "the copy does not know all that the delay topic has delivered or cancelled",
-        )
+        text = "the copy does not know all that the delay topic has delivered or cancelled"
+        if state is None or copied is None:
+            text += ", or that cannot be read: it takes a leader, and READ on the topic"
+        return CopyVerdict.BEHIND, text
     return CopyVerdict.EQUAL, ""
 
 

@@ -20,7 +20,7 @@ name."""
 JOURNAL: Final = "__mirror_journal"
 """Mirrors record what they have written in this topic of their target cluster. It is never copied
 itself."""
-UNREADABLE: Final = "it is not copied, because this user lacks DESCRIBE_CONFIGS on it"
+UNREADABLE: Final = "it is not copied, because this user lacks DESCRIBE_CONFIGS on the topic"
 DELIVERY_COUNTS: Final = "delivery counts are not kept: the waiting messages of queues begin at 0"
 
 
@@ -87,6 +87,23 @@ class CopySubject(StrEnum):
     ACL = "rules"
     QUOTA = "quotas"
     USER = "users"
+
+
+NOT_READ: Final = {
+    subject: f"this user may not read {what}: it needs {permission}"
+    for subject, what, permission in (
+        (CopySubject.SETTING, "the cluster's settings", "DESCRIBE_CONFIGS on the cluster"),
+        (CopySubject.USER, "the users", "DESCRIBE on the cluster"),
+        (CopySubject.ACL, "the ACLs", "DESCRIBE on the cluster"),
+        (CopySubject.QUOTA, "the quotas", "DESCRIBE_CONFIGS on the cluster"),
+        (
+            CopySubject.GROUP_SETTING,
+            "the settings of groups",
+            "DESCRIBE_CONFIGS on them and on the cluster",
+        ),
+    )
+}
+"""What `ClusterDescription.omitted` says of each subject that is hidden from the user."""
 
 
 class SourcePartition(NamedTuple):

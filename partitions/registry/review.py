@@ -8,6 +8,7 @@ from math import inf
 from typing import Final, NamedTuple
 
 from partitions.client import Client, ClientError
+from partitions.errors import ErrorCode
 from partitions.registry import changes, checks, formats
 from partitions.registry.codes import Code, RegistryRefusal
 from partitions.registry.reader import RegistryReader
@@ -40,6 +41,8 @@ async def read(client: Client, topic: str, patience_s: float) -> RegistryState:
     Raises RegistryRefusal or ClientError.
     """
     (found,) = (await client.metadata([topic])).topics
+    if found.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+        raise ClientError.of(found.error_code, f"READ on the topic {topic} is not allowed")
     if found.error_code:
         raise ClientError.of(found.error_code, f"the topic {topic} cannot be read")
     if len(found.partitions) != 1:

@@ -28,7 +28,9 @@ async def prepare(client: Client, topic: str, replicas: int | None = None) -> fl
         replicas = replicas or min(REPLICAS, await _brokers(client))
         await topics.create(client, topic, 1, replicas, CONFIGS, exist_ok=True)
     elif found.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
-        raise ClientError.of(found.error_code, f"this user may not use the topic {topic}")
+        raise ClientError.of(
+            found.error_code, f"this user may not use the topic {topic}: it needs READ"
+        )
     elif len(found.partitions) > 1:
         text = f"the topic {topic} has {len(found.partitions)} partitions, but must have one"
         raise RegistryRefusal(Code.STORE_ERROR, text)

@@ -141,3 +141,10 @@ def test_a_reset_of_all_topics_tells_of_the_partitions_that_it_leaves_out(quorat
     ask(quorate, "topic add-partitions t --total 3")
     assert "t-2" in quorate(*reset, "--all-topics").err
     assert "t-2" not in quorate(*reset, "--topic", "t").err
+
+
+def test_the_schemas_get_no_second_partition(quorate, cluster):
+    ask(quorate, "topic create _schemas -p 1 -c cleanup.policy=compact")
+    refused = quorate("topic", "add-partitions", "_schemas", "--total", "2")
+    assert refused.code == 1 and "POLICY_VIOLATION" in refused.err
+    assert len(ask(quorate, "topic describe _schemas")) == 1

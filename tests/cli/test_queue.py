@@ -273,10 +273,10 @@ def test_a_list_asks_once_for_what_grows_with_the_queues(
 
     monkeypatch.setattr(share_counts, "admin_ports", admin_ports)
     monkeypatch.setattr(share_counts, "samples", samples)
-    broker.tamper(ApiKey.METADATA, lambda response: topics.append(len(response.topics)))
+    broker.tamper(ApiKey.METADATA, lambda response: topics.extend(x.name for x in response.topics))
     for given in [], names:
         del pages[:], topics[:]
         rows = json.loads(quorate("queue", "list", *given, "-o", "json").out)
         assert [row["backoff"] for row in rows] == [None, None, 1, None]
         assert len(pages) == 1
-        assert sum(count > 1 for count in topics) <= 3, "all topics are listed for each queue"
+        assert 0 < topics.count("t") <= 3, "all topics are listed for each queue"

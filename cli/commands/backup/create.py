@@ -133,7 +133,7 @@ def create(
     if not made["topics"] and HIDDEN_TOPICS in made["omitted"]:
         raise Denied(
             "no topic was saved, because this user may not describe any",
-            "authenticate as a super user",
+            "it needs READ and DESCRIBE_CONFIGS on the topics",
         )
     if problems:
         is_denied = [each["kind"] for each in made["faults"]].count("hidden") == problems

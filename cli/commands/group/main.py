@@ -399,6 +399,8 @@ def delete_offsets(
         subscribed = any(row["error"] == ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC.name for row in failed)
         advice = "; stop the consumers of that topic first" if subscribed else ""
         kind = common_type([type_of(error)("") for _, _, error in found if error])
+        if any(row["error_kind"] == Denied.kind for row in failed):
+            advice += "; that takes the permission READ on the topic"
         raise kind(f"{text}: {len(failed)} of {len(rows)} failed{advice}")
 
 

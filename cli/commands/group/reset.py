@@ -18,7 +18,7 @@ from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import emit_bytes, emit_rows, note
 from metadata.input.files import InvalidFile
 from metadata.input.partition_names import some_of
-from partitions.client import Client, ClientError, TopicPartition
+from partitions.client import Client, ClientError, TopicPartition, visibility
 from partitions.client.groups.resets import Goal
 from partitions.tools.admin.connecting import doing, run
 from partitions.tools.admin.group_rows import ResetRow
@@ -200,6 +200,8 @@ async def _reset_all(
         by_goal = [row for row in rows if isinstance(plans[row["group"]], Goal)]
         await _note_uncommitted(client, by_goal)
     refused = [row["group"] for row in rows if row["error"]]
+    if any(row["error_kind"] == Denied.kind for row in rows):
+        note("quorate: a reset takes the permission READ on the group and on its topics")
     if refused and not several:
         kind = Denied if {row["error_kind"] for row in rows} <= {None, Denied.kind} else Failed
         raise kind(
@@ -214,7 +216,7 @@ async def _reset_all(
 
 
 async def _note_uncommitted(client: Client, rows: list[ResetRow]) -> None:
-    """Name the partitions that --all-topics has left out because they have no committed offset.
+    """Tell what --all-topics has left out: hidden topics, and partitions without an offset.
 
     Kafka's tool leaves them out too. Their lag stays, which would otherwise surprise the user.
     """
@@ -223,6 +225,8 @@ async def _note_uncommitted(client: Client, rows: list[ResetRow]) -> None:
         moved.setdefault(row["group"], set()).add((row["topic"], row["partition"]))
     try:
         topics = (await client.metadata()).topics if moved else ()
+        if moved and await visibility.hidden_topics(client) != 0:
+            note("--all-topics has only the topics on which you have the permission DESCRIBE")
     except ClientError:
         return  # The offsets may have changed, so the command must not fail for a remark.
     counts = {topic.name: len(topic.partitions) for topic in topics}

@@ -7,7 +7,8 @@ import click
 from cli.input.completion import complete_groups
 from cli.input.names import name_argument
 from cli.shared_options import Command
-from partitions.client import Client
+from cli.terminal.output import note
+from partitions.client import Client, visibility
 from partitions.tools.admin.connecting import retold
 from partitions.tools.admin.groups import listing
 from partitions.tools.errors import Incomplete, Invalid
@@ -39,4 +40,9 @@ async def selected(client: Client, names: tuple[str, ...], all_groups: bool) -> 
     if failures:
         reason = f"--all-groups: the groups of a broker are missing: {failures[0]}"
         raise Incomplete([retold(failures[0], reason)])
+    if not await visibility.may_describe_cluster(client):
+        note(
+            "quorate: --all-groups has only the groups that you may describe; to list all takes "
+            "the permission DESCRIBE on the cluster"
+        )
     return [each.group for each in found]

@@ -34,13 +34,13 @@ class CommandRunner:
     def __init__(
         self,
         command: Sequence[str],
-        deliveries_max: Callable[[], int],
+        deliveries_max: Callable[[], int | None],
         lock_left: Callable[[AcquiredRecord], float] = lambda message: 1.0,
         new_marker: Callable[[], AbstractContextManager[int]] = reaped_marker,
     ) -> None:
         """Prepare to run the shell command `command` once for each message of a queue.
 
-        - `deliveries_max` returns how often a message may be delivered.
+        - `deliveries_max` returns how often a message may be delivered, or None if that is unknown.
         - `lock_left` returns the fraction of a message's acquisition lock that has not expired yet.
         - `new_marker` provides a number that a command's processes inherit, by which they are found
           and killed if the queue's worker dies (see `ProcessMarkers.reaped`).
@@ -68,9 +68,12 @@ class CommandRunner:
             return kind
         why = f"exit code {result}" if result >= 0 else f"ended by signal {-result}"
         limit = self._deliveries_max()
-        is_last = kind == REJECT or message.deliveries >= limit
+        is_last = kind == REJECT or (limit is not None and message.deliveries >= limit)
         then = "it is not delivered again" if is_last else "it is delivered again"
-        note(f"quorate: {where}: {why}, delivery {message.deliveries} of {limit}: {then}")
+        if limit is None and not is_last:
+            then += ", unless that was its last delivery"
+        delivery = f"{message.deliveries}" if limit is None else f"{message.deliveries} of {limit}"
+        note(f"quorate: {where}: {why}, delivery {delivery}: {then}")
         return kind
 
     def _result(self, message: AcquiredRecord, marker: int) -> int | None:

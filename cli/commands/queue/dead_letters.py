@@ -33,7 +33,7 @@ from metadata.input.text import hint, printable
 from partitions.tools.admin.connecting import complete, connected, run
 from partitions.tools.admin.queues.dead_letters import origin, topic_of
 from partitions.tools.admin.queues.journal import unsent_dead_letters
-from partitions.tools.admin.queues.lookup import ShareQueue, find_queue
+from partitions.tools.admin.queues.lookup import ShareQueue, find_with_dead_letters
 from partitions.tools.admin.queues.replay import Replay, ReplayOutcome, require_dead_letter_topic
 from partitions.tools.errors import Failed
 from partitions.tools.notices import ProgressReporter
@@ -70,7 +70,7 @@ def dead_letters(
     A replay can be interrupted and repeated, and sends no dead letter twice. If some dead letters
     cannot be sent back, it says why, and exits with 1.
     """
-    queue = run(target, find_queue, name)
+    queue = run(target, find_with_dead_letters, name)
     if dry_run or not replay:
         _print(queue, decode, output, target)
     if replay:

@@ -21,7 +21,7 @@ from cli.input.values import Separator
 from cli.records.parsing import Headers, Outgoing, TextOptions
 from cli.shared_options import Header, Target, output_option, target_options
 from cli.terminal.output import emit_record, emit_rows, note
-from partitions.client import Client, topics
+from partitions.client import Client, ClientError, topics
 from partitions.errors import ErrorCode
 from partitions.tools.admin import configs, two_replicas
 from partitions.tools.admin.connecting import doing, run
@@ -96,6 +96,9 @@ async def _create(
     """Create the queue's topics and group settings, and return whether the queue's topic is new."""
     dead_letter_topic = PREFIX + name
     there = await require_queue(client)
+    for topic in sorted({name, dead_letter_topic} - there):
+        if await _exists_unlisted(client, topic):
+            there.add(topic)
     if name in there and dead_letter_topic in there and not if_not_exists:
         raise AlreadyExists(
             f"queue {name} already exists; with --if-not-exists its settings are changed"
@@ -112,6 +115,22 @@ async def _create(
     if is_new:
         await two_replicas.warn(client, [name, dead_letter_topic])
     return is_new
+
+
+async def _exists_unlisted(client: Client, name: str) -> bool:
+    """Return whether a topic that brokers do not list exists, and is only hidden from the user.
+
+    A trial creation tells that. It also fails without the permission CREATE, before anything has
+    been changed.
+    """
+    with doing(f"creating topic {name!r}"):
+        try:
+            await topics.create(client, name, 1, 1, validate_only=True)
+        except ClientError as error:
+            if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
+                raise
+            return True
+    return False
 
 
 async def _drop_former_options(client: Client, group: str, given: dict[str, str]) -> None:

@@ -23,10 +23,15 @@ from metadata.input.text import hint
 from partitions.client import Client, ClientError
 from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, ShareConsumer
 from partitions.tools.admin.connecting import complete, connected, failure, long_running, run, told
-from partitions.tools.admin.queues.lookup import ShareQueue, find_queue
+from partitions.tools.admin.queues.lookup import (
+    ShareQueue,
+    find_queue,
+    hides_settings,
+    require_only_reader,
+)
 from partitions.tools.admin.queues.progress import offsets
 from partitions.tools.admin.queues.stats import settings_of
-from partitions.tools.errors import Failed, Invalid, Terminated
+from partitions.tools.errors import Denied, Failed, Invalid, Terminated
 
 EMPTY_S = 1.0
 """With --until-end, a worker that has been idle for this many seconds asks the brokers whether the
@@ -118,6 +123,10 @@ async def require_settings(client: Client, name: str) -> ShareQueue:
     start at the topic's end, and have no dead-letter topic.
     """
     queue = await find_queue(client, name)
+    if await hides_settings(client, queue.group):  # A worker needs no more than a consumer.
+        if name == queue.topic:
+            await require_only_reader(client, name)
+        return queue
     if all(row["source"] != "group" for row in (await settings_of(client, queue.group)).values()):
         raise Failed(
             f"{name} is a topic, but not a queue; "
@@ -196,14 +205,20 @@ class DeliveriesMax:
         self._target = target
         self._last = self._read()
 
-    def _read(self) -> int:
-        settings = run(self._target, settings_of, self._group)
+    def _read(self) -> int | None:
+        try:
+            settings = run(self._target, settings_of, self._group)
+        except Denied:
+            return None
         limit = settings["share.delivery.count.limit"]["value"]
         assert limit is not None  # Only a secret has no value.
         return int(limit)
 
-    def ask(self) -> int:
-        """Read the delivery limit from a broker, or return the last known limit if that fails."""
+    def ask(self) -> int | None:
+        """Read the delivery limit from a broker, or return the last known limit if that fails.
+        Return None if the user may not read it."""
+        if self._last is None:
+            return None
         try:
             self._last = self._read()
         except Failed as error:

@@ -241,7 +241,7 @@ def _emit_tables(rows: list[PartitionRow], columns: dict[str, str]) -> None:
         note("quorate: sizes are not shown: that takes the permission DESCRIBE on the cluster")
     for kind in sorted(kind for field, kind in unknown if field == "settings"):
         why = (
-            "that takes the permission DESCRIBE_CONFIGS"
+            "that takes the permission DESCRIBE_CONFIGS on the topic"
             if kind == Denied.kind
             else "no broker has reported them"
         )

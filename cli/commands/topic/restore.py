@@ -142,7 +142,8 @@ async def bring_back(
     If `wait_s` is None, this is a dry run that changes nothing.
     """
     from partitions.storage.remote.folders import cluster_prefix
-    from partitions.tools.admin.tiering import restoring, schema_ids, stored
+    from partitions.tools.admin.tiering import restoring, schema_ids, states, stored
+    from partitions.tools.admin.topic_partitions import require_not_hidden
 
     # Once a restore has begun, the object store has a second topic of this name, so the name alone
     # is ambiguous. A repeated command therefore takes the source's folder from the restore in
@@ -151,6 +152,9 @@ async def bring_back(
     is_by_name = begun is not None and name in (None, source)
     topic = await stored.chosen(client, begun[0] if begun and is_by_name else source)
     name = name or (source if is_by_name else topic.name)
+    if wait_s is not None:  # The wait needs both, so fail before the topic is created.
+        await require_not_hidden(client, [name])
+        await states.require_readable(client, name)
     begun = await restoring.begun(client, name)
     if begun is not None and begun[0] == topic.folder:
         offsets = begun[1]

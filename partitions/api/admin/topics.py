@@ -25,7 +25,11 @@ from partitions.api.framework.controller_calls import (
 )
 from partitions.api.framework.setting_permissions import require_setting_permissions
 from partitions.errors import ErrorCode, KafkaError
-from partitions.internal_topics import check_not_internal, check_registry_can_go
+from partitions.internal_topics import (
+    check_not_internal,
+    check_registry_can_go,
+    check_registry_can_grow,
+)
 from partitions.security import CLUSTER, Operation, topic_resource
 from partitions.wire import create_partitions, create_topics, delete_topics
 
@@ -252,8 +256,11 @@ def _check_growth(services: AdminServices, context: RequestContext, name: str, t
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"topics: {name} is listed {times} times")
     services.access.require(context, Operation.ALTER, topic_resource(name))
     check_not_internal(name)
-    if services.image().topic(name) is None:
+    topic = services.image().topic(name)
+    if topic is None:
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no topic {name}")
+    if name == services.settings.schemas_topic and len(topic.partitions) == 1:
+        check_registry_can_grow(name, services.configs.of_topic(name)["cleanup.policy"].text)
 
 
 # --- for clients' quotas: the partitions that an item creates or deletes

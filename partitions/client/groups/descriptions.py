@@ -86,7 +86,7 @@ async def list_groups(client: Client) -> tuple[list[ListedGroupSummary], dict[in
     """
     await client.brokers()  # An unreachable cluster is an error, and no partial list.
     leaderless = await coordinators.wait_for_leaders(client, _TOPIC)
-    found, failures = await _ask_brokers(client, client.routes.brokers)
+    found, failures = await groups_of_brokers(client, client.routes.brokers)
     return found, failures or leaderless
 
 
@@ -101,7 +101,7 @@ async def list_all_groups(
     if metadata is None:
         metadata = await client.metadata()
     addresses = {each.node_id: Address(each.host, each.port) for each in metadata.brokers}
-    found, failures = await _ask_brokers(client, addresses)
+    found, failures = await groups_of_brokers(client, addresses)
     leaders = await coordinators.leaders(client, metadata, _TOPIC) or []
     for node, error in (failures | coordinators.leaderless(leaders, _TOPIC)).items():
         if node in leaders or (not leaders and await coordinators.may_exist(client, _TOPIC)):
@@ -109,9 +109,11 @@ async def list_all_groups(
     return found
 
 
-async def _ask_brokers(
+async def groups_of_brokers(
     client: Client, addresses: Mapping[int, Address]
 ) -> tuple[list[ListedGroupSummary], dict[int, ClientError]]:
+    """Ask each broker once for its groups, and return them with the errors by broker id."""
+
     async def ask(broker: Address) -> list[ListedGroupSummary]:
         request = wire.list_groups.ListGroupsRequest()
         response = await client.send(broker, request, version=range(4, 6))

@@ -36,6 +36,7 @@ from partitions.copy.cluster import delay_topics
 from partitions.copy.cluster.registry_topic import RegistryFinder
 from partitions.copy.model import (
     JOURNAL,
+    NOT_READ,
     AclBinding,
     ClusterDescription,
     CopiedGroup,
@@ -55,13 +56,14 @@ T = TypeVar("T")
 Listed = wire.metadata.MetadataResponseTopic
 Entries = Mapping[str, wire.describe_configs.DescribeConfigsResourceResult]
 
-NO_ACLS: Final = "this user may not read the ACLs"
+NO_ACLS: Final = NOT_READ[CopySubject.ACL]
 HIDDEN_GROUPS: Final = (
     "groups may be hidden from this user, and their offsets are not copied: it needs DESCRIBE on "
     "all groups"
 )
 HIDDEN_TOPICS: Final = (
-    "topics may be hidden from this user, and those are not copied: a super user sees them all"
+    "topics may be hidden from this user, and those are not copied: to be sure, it needs DESCRIBE "
+    "on all topics and on the cluster"
 )
 """NO_ACLS, HIDDEN_GROUPS and HIDDEN_TOPICS warn that the user's permissions may keep parts of the
 source from being copied. They appear in `ClusterDescription.omitted`."""
@@ -148,21 +150,17 @@ async def with_entries(
     `found` with these filled in."""
     omitted, unseen = list(found.omitted), []
 
-    async def read(subject: CopySubject, what: str, work: Awaitable[T]) -> T | None:
-        if (result := await _optional(work, what, omitted)) is None:
+    async def read(subject: CopySubject, work: Awaitable[T]) -> T | None:
+        if (result := await _optional(work, NOT_READ[subject], omitted)) is None:
             unseen.append(subject)
         return result
 
-    settings = (
-        await read(CopySubject.SETTING, "the cluster's settings", cluster_settings(client)) or {}
-    )
+    settings = await read(CopySubject.SETTING, cluster_settings(client)) or {}
     omitted += [f"{_SECRET} {k} cannot be read" for k, v in settings.items() if v is None]
-    users = await read(CopySubject.USER, "the users", _users(client, omitted, with_users))
-    acls = await read(CopySubject.ACL, "the ACLs", list_acls(client))
-    limits = await read(CopySubject.QUOTA, "the quotas", quotas(client))
-    of_groups = await read(
-        CopySubject.GROUP_SETTING, "the settings of groups", group_settings(client)
-    )
+    users = await read(CopySubject.USER, _users(client, omitted, with_users))
+    acls = await read(CopySubject.ACL, list_acls(client))
+    limits = await read(CopySubject.QUOTA, quotas(client))
+    of_groups = await read(CopySubject.GROUP_SETTING, group_settings(client))
     groups = {each.name: replace(each, settings={}) for each in found.groups if each.offsets}
     for name, own in (of_groups or {}).items():
         groups[name] = replace(groups.get(name, CopiedGroup(name)), settings=own)
@@ -196,14 +194,14 @@ async def _with_doubts(
     return found
 
 
-async def _optional(work: Awaitable[T], what: str, omitted: list[str]) -> T | None:
-    """Await a request, and return None if the cluster lacks the feature or denies access. A denial
-    is noted in `omitted`."""
+async def _optional(work: Awaitable[T], denial: str, omitted: list[str]) -> T | None:
+    """Await a request, and return None if the cluster lacks the feature or denies access. The text
+    `denial` is then added to `omitted`."""
     try:
         return await work
     except ClientError as error:
         if error.code in _DENIED:
-            omitted.append(f"this user may not read {what}")
+            omitted.append(denial)
         elif error.code not in _ABSENT:
             raise
         return None
@@ -493,7 +491,9 @@ async def _group_positions(
     for some in pages(kinds.items()):
         works = {
             key: _optional(
-                positions_by_name(client, *key, stable_in), f"the group {key[0]}", denied
+                positions_by_name(client, *key, stable_in),
+                f"this user may not read the group {key[0]}: it needs DESCRIBE on it",
+                denied,
             )
             for key in some
         }

@@ -20,6 +20,7 @@ from partitions.copy.cluster.state import StateWriter
 from partitions.copy.findings import FindingKind, difference
 from partitions.copy.model import CopiedGroup, CopiedOffset, pages
 from partitions.errors import ErrorCode
+from partitions.wire import ApiKey
 
 Offsets = Mapping[TopicPartition, CopiedOffset]
 Positions = dict[TopicPartition, GroupPosition]
@@ -61,7 +62,8 @@ async def commit(client: Client, group: CopiedGroup, changes: Positions) -> None
         for code in filter(None, codes):
             # The coordinator's broker may not know a new topic yet.
             is_late = code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-            raise ClientError.of(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if is_late else code)
+            told = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if is_late else code
+            raise ClientError.of(told, api=ApiKey.OFFSET_COMMIT)
 
     if changes:
         await client.retrying(attempt, idempotent=True)

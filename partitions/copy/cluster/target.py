@@ -170,6 +170,8 @@ class ClusterTarget:
         text = (
             f"it is being filled from {found}" if found else "the target has a topic of this name"
         )
+        if not entries:
+            text += ", which may be the copy: this user lacks DESCRIBE_CONFIGS on it"
         return CopyFaultCause(CopyFaultKind.EXISTS, 0, -1, text)
 
     async def begin(

@@ -32,6 +32,7 @@ from partitions.copy.model import (
     pages,
 )
 from partitions.errors import ErrorCode
+from partitions.wire import ApiKey
 
 _NOT_THE_MIRRORS: Final = (*HAS_MEMBERS, ErrorCode.GROUP_AUTHORIZATION_FAILED)
 _IN_USE: Final = (*HAS_MEMBERS, ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC)
@@ -204,7 +205,7 @@ async def _delete(
     elif partitions:
         codes = (await resets.delete_offsets(client, group.name, sorted(partitions))).values()
     for code in filter(None, codes):
-        raise ClientError.of(code)
+        raise ClientError.of(code, api=ApiKey.OFFSET_DELETE)
 
 
 def surplus(

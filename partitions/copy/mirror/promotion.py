@@ -105,7 +105,8 @@ class Promotion:
         if not names:
             raise BackupMissing(
                 "this cluster has no such mirrored topics: they may be promoted already, or "
-                "`quorate mirror run` has not copied them yet"
+                "`quorate mirror run` has not copied them yet. To see them, this user needs "
+                "DESCRIBE and DESCRIBE_CONFIGS on the topics"
             )
         if not force and (
             texts := await unmatched_patterns(self._target, self._source, self._wanted)

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from partitions.client import Client, ClientError, TopicPartition, offsets
 from partitions.copy.cluster import copy_states, registry_topic
 from partitions.copy.cluster.copy_states import CopyState
-from partitions.copy.cluster.describing import HIDDEN_GROUPS, describe_cluster, user_names
+from partitions.copy.cluster.describing import HIDDEN_GROUPS, describe_cluster, hidden, user_names
 from partitions.copy.cluster.journal import COPIES, PROMOTED, PURGED, SELECTIONS, MirrorJournal
 from partitions.copy.comparison import (
     ComparisonFinding,
@@ -181,9 +181,29 @@ class _Audit:
                     presumed.append(topic)
                 findings.append(self._of_promoted(topics.pop(topic.name)))
         findings += _of_presumed_copies(_with_topics(there, presumed), here)
-        going = _with_topics(there, [t for n, t in topics.items() if not self.reasons.get(n)])
+        unseen = await self._unseen(topics.keys() - copies.keys(), here)
+        findings += unseen.values()
+        going = _with_topics(
+            there, [t for n, t in topics.items() if not self.reasons.get(n) and n not in unseen]
+        )
         findings += await self._compare(going, here, [topic.name for topic in presumed])
         return _with_topics(there, list(topics.values())), findings
+
+    async def _unseen(
+        self, missing: Collection[str], here: ClusterDescription
+    ) -> dict[str, ComparisonFinding]:
+        """Return a finding for each `missing` topic that may only be hidden in the target."""
+        lacked = {name: "DESCRIBE_CONFIGS" for name in here.unreadable if name in missing}
+        lacked |= dict.fromkeys(await hidden(self._target, missing), "DESCRIBE")
+        return {
+            name: ComparisonFinding(
+                CopySubject.TOPIC,
+                CopyVerdict.DIFFERENT,
+                f"{name}: it cannot be compared, because this user lacks {permission} on the topic "
+                "in the target",
+            )
+            for name, permission in lacked.items()
+        }
 
     async def _compare(
         self, there: ClusterDescription, here: ClusterDescription, presumed: list[str]
@@ -365,7 +385,7 @@ def _why_stopped(
     if source.cluster_id != copy_state.cluster_id:
         return f"it is the mirror of cluster {copy_state.cluster_id}, not of {source.cluster_id}"
     if topic is None:
-        return "the source no longer has this topic, or this user may not see it"
+        return "the source no longer has this topic, or this user lacks DESCRIBE on it"
     return (
         None if topic.id == copy_state.topic_id else "the source's topic was deleted and made anew"
     )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, NamedTuple, TypedDict
 
+from metadata.input.partition_names import shortened
 from metadata.input.text import hint
 from metadata.settings.delays import DELAY_MAX, DELAY_TARGET, DELAY_TARGET_ID
 from partitions import wire
@@ -12,8 +13,9 @@ from partitions.client import ALL_ERRORS, Client, ClientError, configs, delays, 
 from partitions.client.configs import ConfigOwnerType
 from partitions.errors import ErrorCode
 from partitions.tools.admin.connecting import doing
-from partitions.tools.admin.topic_partitions import why_unlisted
-from partitions.tools.errors import AlreadyExists, Failed, NotFound
+from partitions.tools.admin.topic_partitions import require_not_hidden, why_unlisted
+from partitions.tools.errors import AlreadyExists, Denied, Failed, NotFound
+from partitions.tools.notices import note
 
 DELAY_PREFIX: Final = "delay."
 """By default, a delay topic is named with this prefix and the name of its target topic."""
@@ -82,13 +84,40 @@ class DelayStateRow(DelayTotals):
     latest_refused: list[RefusalRow]
 
 
-async def all_delay_topics(client: Client, likely: Iterable[str] = ()) -> list[DelayTopic]:
-    """Return the cluster's delay topics, which hold records until they are due and then deliver
-    them to a target topic.
+class DelayTopicSearch(NamedTuple):
+    """The delay topics that a user can find."""
 
-    They are recognized by their settings, so those whose settings the user may not read are missed.
-    The exceptions are each topic NAME in `likely` and `delay.NAME`: for these, a leader is asked
-    instead, which only needs the permission to describe the topic.
+    found: list[DelayTopic]
+    unreadable: list[str]
+    """The topics that may be delay topics too: the user may describe them, but not their
+    settings."""
+
+    @property
+    def gap(self) -> str | None:
+        """Return a sentence that says why `found` may be incomplete, or None."""
+        if not self.unreadable:
+            return None
+        return (
+            "there may be more delay topics: you lack the permission DESCRIBE_CONFIGS on the "
+            f"topics {shortened(self.unreadable, 0, 'topic')}"
+        )
+
+
+async def all_delay_topics(client: Client, likely: Iterable[str] = ()) -> list[DelayTopic]:
+    """Return the delay topics that `search` finds, and tell the user if some may be missing."""
+    result = await search(client, likely)
+    if result.gap:
+        note(f"quorate: {result.gap}")
+    return result.found
+
+
+async def search(client: Client, likely: Iterable[str] = ()) -> DelayTopicSearch:
+    """Find the cluster's delay topics, which hold records until they are due and then deliver them
+    to a target topic.
+
+    They are recognized by their settings, which the user may not be allowed to read. For each topic
+    NAME in `likely` and for `delay.NAME`, a leader is then asked instead, which only needs the
+    permission to describe the topic.
     """
     listed = {x.name: x for x in (await client.metadata()).topics if x.name and x.partitions}
     names = sorted(name for name in listed if not name.startswith("__"))
@@ -96,7 +125,7 @@ async def all_delay_topics(client: Client, likely: Iterable[str] = ()) -> list[D
     settings: dict[str, dict[str, str]] = {}
     for at in range(0, len(names), TOPICS_PER_REQUEST):
         some = names[at : at + TOPICS_PER_REQUEST]
-        said = await configs.describe(client, ConfigOwnerType.TOPIC, some, keys, accept=ALL_ERRORS)
+        said = await configs.readable(client, ConfigOwnerType.TOPIC, some, keys)
         settings |= {name: {k: v.value or "" for k, v in own.items()} for name, own in said.items()}
     for name in [prefix + each for each in likely for prefix in ("", DELAY_PREFIX)]:
         if name in listed and not settings.get(name):
@@ -114,7 +143,7 @@ async def all_delay_topics(client: Client, likely: Iterable[str] = ()) -> list[D
                 max_ms=int(own[DELAY_MAX]) if own.get(DELAY_MAX) else None,
             )
             found.append(delay_topic)
-    return found
+    return DelayTopicSearch(found, [name for name in names if name not in settings])
 
 
 async def _target_of(client: Client, name: str) -> str:
@@ -143,7 +172,7 @@ def belonging_to(delay_topics: Sequence[DelayTopic], name: str) -> list[DelayTop
 async def delay_topics_of(client: Client, name: str) -> list[DelayTopic]:
     """Return the delay topic `name`, or else the delay topics that deliver to the topic `name`.
     Fail if that topic does not exist."""
-    found = belonging_to(await all_delay_topics(client, [name]), name)
+    found = belonging_to((await search(client, [name])).found, name)
     if not found:
         await _described(client, name)
     return found
@@ -151,9 +180,16 @@ async def delay_topics_of(client: Client, name: str) -> list[DelayTopic]:
 
 async def required_delay_topics(client: Client, name: str) -> list[DelayTopic]:
     """Return the delay topic `name`, or else the delay topics that deliver their due records to the
-    topic `name`. Raise NotFound if there are none."""
-    if found := await delay_topics_of(client, name):
+    topic `name`. Raise NotFound if there are none, or Denied if they may be hidden."""
+    result = await search(client, [name])
+    if found := belonging_to(result.found, name):
+        if result.gap and found[0].name != name:
+            note(f"quorate: {result.gap}")
         return found
+    await _described(client, name)
+    await require_not_hidden(client, [DELAY_PREFIX + name])
+    if result.gap:
+        raise Denied(f"no delay topic of {name} was found, but {result.gap}")
     raise NotFound(
         f"topic {name} is not a delay topic, and has none that you may see",
         f"{hint('quorate delay create', name)} creates one",
@@ -174,22 +210,26 @@ async def create(
     due. It gets the partition count, replication factor and message size limit of `target`. Return
     it, and whether it was newly created."""
     parts = (await _described(client, target)).partitions
-    of_target = await configs.describe(
-        client, ConfigOwnerType.TOPIC, [target], [_SIZE_LIMIT], accept=ALL_ERRORS
-    )
+    of_target = await configs.readable(client, ConfigOwnerType.TOPIC, [target], [_SIZE_LIMIT])
     copied = {key: each.value for key, each in of_target.get(target, {}).items() if each.value}
     own = {**copied, "cleanup.policy": "delete", DELAY_TARGET: target, **settings}
     replicas = min(len(each.replica_nodes) for each in parts)
     with doing(f"creating the delay topic {name!r}"):
         made = await topics.create_all(client, [name], len(parts), replicas, own, idempotent=True)
         if (error := made[name]) is None:
+            if target not in of_target:
+                note(
+                    f"quorate: warning: {name} has the default {_SIZE_LIMIT}: copying it takes the "
+                    f"permission DESCRIBE_CONFIGS on the topic {target}"
+                )
             return DelayTopic(name, len(parts), target, len(parts)), True
         if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
             raise error
     there = [
-        x for x in await all_delay_topics(client, [name]) if (x.name, x.target) == (name, target)
+        x for x in (await search(client, [name])).found if (x.name, x.target) == (name, target)
     ]
     if not there:
+        await require_not_hidden(client, [name])
         raise AlreadyExists(
             f"there is a topic {name} already, which is not a delay topic of {target}",
             f"{hint('quorate delay create', target, options='--delay-topic NAME')} takes another "

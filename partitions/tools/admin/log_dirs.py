@@ -6,8 +6,9 @@ from collections import Counter, defaultdict
 from collections.abc import Container, Iterable
 from typing import TypedDict
 
+from metadata.input.partition_names import not_described
 from partitions import wire
-from partitions.client import Client, ClientError, by_topic
+from partitions.client import Client, ClientError, by_topic, visibility
 from partitions.errors import ErrorCode
 from partitions.tools.admin.broker_views import ASK_S
 from partitions.tools.admin.cluster_description import brokers
@@ -75,12 +76,21 @@ async def size_of(client: Client, topic: str) -> int | None:
 
 
 async def require_all_topics_visible(client: Client, listed: Container[str]) -> None:
-    """Raise Denied if the running brokers hold topics that the user may not describe, and that are
-    therefore not in `listed`.
+    """Raise Denied if there may be topics that the user may not describe, and that are therefore
+    not in `listed`.
 
     An operation on all partitions of a broker, such as draining it, would otherwise miss those
     topics and still report success.
     """
+    advice = "this needs the permission DESCRIBE on all topics"
+    count = await visibility.hidden_topics(client)
+    if count is None:
+        raise Denied(
+            "the brokers may have topics that you may not describe", f"{advice}, and on the cluster"
+        )
+    if count:
+        raise Denied(f"the brokers have {not_described(count, 'topic')}", advice)
+    # Kafka does not count them, but names those that a running broker holds.
     addresses = await client.brokers()
     answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), ask)
     held = {topic for answer in answers.values() for topic, _ in sizes(answer)}
@@ -89,7 +99,7 @@ async def require_all_topics_visible(client: Client, listed: Container[str]) -> 
         if isinstance(why, Denied):  # others are just being created or deleted
             raise Denied(
                 f"the brokers have topics that you may not describe, such as {unlisted[0]}",
-                "this needs the permission DESCRIBE on all topics",
+                advice,
             )
 
 

@@ -7,6 +7,7 @@ from difflib import get_close_matches
 from typing import NamedTuple
 
 from metadata.input.text import hint
+from partitions import wire
 from partitions.client import Client, ClientError, TopicPartition
 from partitions.client.offsets import list_offsets
 from partitions.errors import ErrorCode
@@ -20,11 +21,13 @@ from partitions.tools.errors import (
     TimedOut,
 )
 from partitions.tools.notices import waiting
+from raftlog.time_slices import slices
 
 TopicAndPartition = tuple[str, int]
 """A partition is identified by its topic's name and its number."""
 SIMILAR = 0.75
 """A topic whose name is at least this similar (0 to 1) to a missing one is suggested instead."""
+NAMES_AT_ONCE = 500
 EXPLAINED_MAX = 5
 """If the user names topics that do not exist, a similar name is suggested for at most this many of
 them, since each has to be compared with all topics."""
@@ -75,19 +78,40 @@ async def why_unlisted(client: Client, *names: str) -> Failed:
     permission or the topic is missing.
     """
     topics = (await client.metadata(names)).topics
-    denied = [x.name or "" for x in topics if x.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED]
-    if denied:
-        return Denied(
-            f"you may not describe the topic {', '.join(denied)}, nor know whether it exists "
-            "[TOPIC_AUTHORIZATION_FAILED]",
-            "that takes the permission DESCRIBE on it",
-        )
+    if denied := _denied(topics):
+        return _not_described(denied)
     new = {x.name for x in topics if x.partitions or x.error_code == ErrorCode.LEADER_NOT_AVAILABLE}
     if missing := [name for name in names if name not in new]:
         return no_topic(
             *missing, advice=(await advice_for(client, missing[:1])).get(missing[0], "")
         )
     return ClusterUnavailable(f"topic {names[0]} is just being created", "try again")
+
+
+async def hidden(client: Client, names: Iterable[str]) -> list[str]:
+    """Return those of the named topics that the user may not describe, existing or not."""
+    found = []
+    for some in slices(sorted(names), NAMES_AT_ONCE):
+        found += _denied((await client.metadata(some)).topics)
+    return found
+
+
+async def require_not_hidden(client: Client, names: Iterable[str]) -> None:
+    """Raise Denied unless the user may know whether these topics exist."""
+    if denied := await hidden(client, names):
+        raise _not_described(denied)
+
+
+def _denied(topics: Iterable[wire.metadata.MetadataResponseTopic]) -> list[str]:
+    return [x.name or "" for x in topics if x.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED]
+
+
+def _not_described(names: Sequence[str]) -> Denied:
+    return Denied(
+        f"you may not describe the topic {', '.join(names)}, nor know whether it exists "
+        "[TOPIC_AUTHORIZATION_FAILED]",
+        "that takes the permission DESCRIBE on it",
+    )
 
 
 def no_topic(*names: str, advice: str = "") -> NotFound:

@@ -9,7 +9,7 @@ from typing import NotRequired, TypedDict
 from metadata.cluster.acls import AclOperation
 from partitions import wire
 from partitions.client import ALL_ERRORS, ANY, Address, Client, ClientError, TopicPartition, topics
-from partitions.client.configs import ConfigOwnerType, describe
+from partitions.client.configs import ConfigOwnerType, readable
 from partitions.client.offsets import EARLIEST, LATEST, list_offsets
 from partitions.errors import ErrorCode, KafkaError
 from partitions.tools.admin import configs, log_dirs
@@ -22,10 +22,15 @@ from partitions.tools.admin.topic_partitions import (
     require_listed,
 )
 from partitions.tools.errors import ClusterUnavailable, Failed
+from partitions.tools.notices import note
 from partitions.tools.target import step_s
 
 TOPICS_AT_ONCE = 50
 """The settings of this many topics are requested concurrently."""
+_MAY_BE_KEPT = (
+    "quorate: brokers may refuse to delete {}, for its schemas: to tell takes the permission "
+    "DESCRIBE_CONFIGS on the cluster and on the topic"
+)
 
 
 class TieringStop(TypedDict):
@@ -254,15 +259,23 @@ async def _kept_for_registry(client: Client, names: Sequence[str]) -> dict[str, 
         return {}
     # The broker that is asked describes only itself.
     nodes, key = map(str, await client.brokers()), "schema.registry.topic"
-    brokers = await describe(client, ConfigOwnerType.BROKER, nodes, [key], accept=ALL_ERRORS)
+    brokers = await readable(client, ConfigOwnerType.BROKER, nodes, [key])
     name = next((own[key].value for own in brokers.values() if key in own), None)
+    if not brokers:
+        from partitions.registry.topic import DEFAULT
+
+        if DEFAULT in names:
+            note(_MAY_BE_KEPT.format(DEFAULT))
     if name is None or name not in names:
         return {}
     # These bring the codecs of records and the table of settings, which are slow to import.
     from partitions.client.imports import SOURCE
     from partitions.internal_topics import check_registry_can_go
 
-    found = await describe(client, ConfigOwnerType.TOPIC, [name], accept=ALL_ERRORS)
+    found = await readable(client, ConfigOwnerType.TOPIC, [name])
+    if name not in found:
+        note(_MAY_BE_KEPT.format(name))
+        return {}
     values = {key: entry.value for key, entry in found[name].items()}
     try:
         check_registry_can_go(name, values.get("cleanup.policy"), is_copy=bool(values.get(SOURCE)))

@@ -19,7 +19,7 @@ from partitions.tools.admin import configs, delays, two_replicas
 from partitions.tools.admin.cluster_description import levels
 from partitions.tools.admin.configs import GROUP, TOPIC, ConfigOwner
 from partitions.tools.admin.connecting import complete
-from partitions.tools.admin.topic_partitions import why_unlisted
+from partitions.tools.admin.topic_partitions import require_not_hidden, why_unlisted
 from partitions.tools.admin.topics import described
 from partitions.tools.apply.declarations import (
     ApplyStep,
@@ -47,17 +47,17 @@ class TopicComparison:
     def __init__(self, client: Client, declared: Declarations) -> None:
         self._client, self._declared = client, declared
         self._present = complete(described(client))
+        unlisted = {each.name for each in declared.topics} - self._present.keys()
+        complete(require_not_hidden(client, unlisted))
         self._counts = {name: len(partitions) for name, partitions in self._present.items()}
         """Each topic's partition count after the changes planned so far; -1 for the cluster's
         default."""
         self._own = self._settings(GROUP, declared.groups)
         self._own |= self._settings(TOPIC, [x for x in declared.topics if x.name in self._present])
-        has_delay_topics = any(each.target for each in declared.topics)
-        self._levels = complete(levels(client)) if has_delay_topics else None
-        self._delay_topics = {
-            x.name: x
-            for x in (complete(delays.all_delay_topics(client)) if has_delay_topics else ())
-        }
+        delay_topics = [each.name for each in declared.topics if each.target]
+        self._levels = complete(levels(client)) if delay_topics else None
+        found = complete(delays.search(client, delay_topics)).found if delay_topics else []
+        self._delay_topics = {each.name: each for each in found}
 
     def steps(self) -> Iterator[ApplyStep]:
         """Yield the changes that make the cluster's groups and topics match the declared ones.

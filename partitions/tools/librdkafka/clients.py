@@ -292,12 +292,24 @@ def passes_by_itself(error: KafkaError, *, in_group: bool = False) -> bool:
     return error.retriable() or error.code() in passing
 
 
-def told(error: KafkaError) -> str:
+def told(error: KafkaError, *, writes: bool = False) -> str:
     """Return an error's text with Kafka's name for its code, as in docs/reference/apis.md.
-    librdkafka names some codes differently; its own names are used only for its internal errors."""
+    librdkafka names some codes differently; its own names are used only for its internal errors.
+
+    A denial also names the permission, which is a producer's if the client `writes`.
+    """
     code = error.code()
+    needed: dict[int, str] = {
+        ErrorCode.TOPIC_AUTHORIZATION_FAILED: f"{'WRITE' if writes else 'READ'} on the topic",
+        ErrorCode.GROUP_AUTHORIZATION_FAILED: "READ on the group",
+        # Only a user who may write to some topic gets a producer id.
+        ErrorCode.CLUSTER_AUTHORIZATION_FAILED: "WRITE on the topic",
+    }
+    text = (
+        f"{error.str()}: it takes the permission {needed[code]}" if code in needed else error.str()
+    )
     of_broker = code >= ErrorCode.UNKNOWN_SERVER_ERROR
-    return f"{error.str()} [{code_name(code) if of_broker else error.name()}]"
+    return f"{text} [{code_name(code) if of_broker else error.name()}]"
 
 
 def describe(error: Exception | KafkaError) -> str:

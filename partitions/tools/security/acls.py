@@ -25,7 +25,8 @@ AUTHORIZER: Final = "authorizer.class.name"
 STANDARD: Final = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 _NOT_LISTED: Final[dict[int, str]] = {
     ErrorCode.SECURITY_DISABLED: f"ACLs are off: set {AUTHORIZER} on all brokers to {STANDARD}",
-    ErrorCode.CLUSTER_AUTHORIZATION_FAILED: "listing the ACLs: you may not describe the cluster",
+    ErrorCode.CLUSTER_AUTHORIZATION_FAILED: "listing the ACLs: you may not describe the cluster; "
+    "that takes the permission DESCRIBE on it",
 }
 
 

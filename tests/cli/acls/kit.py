@@ -1,24 +1,53 @@
-"""Simulated brokers with ACLs, on which commands run as an administrator or as the user alice."""
+"""Brokers with ACLs, on which commands run as an administrator or as the user alice."""
 
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable
+import subprocess
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 import pytest
 
-from metadata.cluster.acls import Acl, AclOperation, AclPermission, AclResourceType, PatternType
-from partitions.client import Client, RetryPolicy, TopicPartition, records
+from metadata.cluster.acls import (
+    Acl,
+    AclFilter,
+    AclOperation,
+    AclPermission,
+    AclResourceType,
+    PatternType,
+)
+from partitions import wire
+from partitions.client import (
+    Address,
+    Client,
+    CoordinatorDestination,
+    RetryPolicy,
+    TopicPartition,
+    configs,
+    records,
+    sockets,
+    topics,
+)
+from partitions.client.groups import descriptions
+from partitions.copy.cluster import describing
 from partitions.records import Record, build_batch, parse_header
 from partitions.security import Principal
 from partitions.testing import SimCluster
 from partitions.testing.serving import ServerConnection
+from partitions.tools.admin.configs import BROKER, GROUP, TOPIC
+from partitions.tools.admin.queues.journal import REPLAY_GROUP
 from partitions.tools.security import acls
+from raftlog import launcher
 from tests.cli.conftest import Result, Runner, send_commands_to
+from tests.live.cluster import STOP_S
+from tests.live.sasl_broker import SaslBroker, sasl_broker
+from tests.live.waiting import wait_for
 from tests.partitions.kit import batch_of
 
-USER = "alice"
+USER, PASSWORD = "alice", "a-long-password"
 SETTINGS = {acls.AUTHORIZER: acls.STANDARD, "super.users": "User:ANONYMOUS"}
 for _name in ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic"):
     SETTINGS |= {f"{_name}.num.partitions": "1", f"{_name}.replication.factor": "1"}
@@ -54,6 +83,11 @@ class Site:
         for line in lines:
             result = self.command(line)
             assert result.code == 0, (line, result)
+
+    def prepare(self, steps: Iterable[Any]) -> None:
+        """Run commands of the administrator, and functions of this site."""
+        for step in steps:
+            self.admin(step) if isinstance(step, str) else step(self)
 
     def user(self, line: str) -> Result:
         return self.command(line, as_user=True)
@@ -137,3 +171,98 @@ class SimSite(Site):
 def _transactional(producer_id: int, epoch: int) -> bytes:
     producer = {"producer_id": producer_id, "producer_epoch": epoch, "base_sequence": 0}
     return batch_of(b"x", transactional=True, **producer)
+
+
+class LiveSite(Site):
+    """A broker's process, for the commands that need real sockets. Tests share it."""
+
+    source: LiveSite
+    """Another broker, which a mirror copies into this one."""
+
+    def __init__(self, quorate: Runner, broker: SaslBroker, folder: Path) -> None:
+        self.quorate, self.broker = quorate, broker
+        self.user_file = folder / f"{USER}.properties"
+        self.user_file.write_text(
+            "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"
+            f"sasl.username={USER}\nsasl.password={PASSWORD}\n"
+        )
+        host, _, port = broker.open.rpartition(":")
+        self.client = Client(sockets.Sockets("tests"), [Address(host, int(port))])
+
+    def run(self, work: Any) -> Any:
+        return sockets.run(work)
+
+    def options(self, as_user: bool, names: tuple[str, str] = ("-b", "--client-config")) -> str:
+        """The options that lead a command to this broker."""
+        if as_user:
+            return f"{names[0]} {self.broker.closed} {names[1]} {self.user_file}"
+        return f"{names[0]} {self.broker.open}"
+
+    def command(self, line: str, *, as_user: bool = False) -> Result:
+        own, dashes, program = line.partition(" -- ")
+        return self.quorate(*shlex.split(f"{own} {self.options(as_user)}{dashes}{program}"))
+
+    def serve(self, line: str, use: Callable[[str], str] = str, *, as_user: bool = False) -> Result:
+        """Run a command that goes on, and `use` it once it has printed its first line."""
+        words = launcher.quorate(*shlex.split(f"{line} {self.options(as_user)}"))
+        out, err = Path("stdout"), Path("stderr")
+
+        def has_begun() -> bool:
+            has_ended = process.poll() is not None
+            return has_ended or "\n" in out.read_text() or "AUTHORIZATION" in err.read_text()
+
+        with (
+            out.open("w") as stdout,
+            err.open("w") as stderr,
+            subprocess.Popen(words, stdout=stdout, stderr=stderr) as process,
+        ):
+            try:
+                wait_for(has_begun, STOP_S, line)
+                result = "".join(map(use, out.read_text().splitlines()[:1]))
+            finally:
+                process.terminate()
+        return Result(process.returncode, result, err.read_text())
+
+    def clear(self) -> None:
+        """Remove all that a test has left."""
+        run, client = self.run, self.client
+        run(acls.remove(client, "everybody", [AclFilter()]))
+        for topic in run(client.metadata()).topics:
+            if not topic.is_internal:
+                run(configs.alter(client, TOPIC, {topic.name: {"cleanup.policy": "delete"}}))
+                run(topics.delete(client, topic.name))
+        for name, own in run(describing.group_settings(client)).items():
+            run(configs.alter(client, GROUP, {name: dict.fromkeys(own)}))
+        run(
+            configs.alter(
+                client, BROKER, {"": dict.fromkeys(run(describing.cluster_settings(client)))}
+            )
+        )
+
+        names = [each.group for each in run(descriptions.list_groups(client))[0]]
+        for name in [each for each in names if each.startswith(REPLAY_GROUP)]:
+            # A replay that has failed stays a member until its session ends.
+            members = run(descriptions.describe(client, name)).members
+            leaving = [
+                wire.leave_group.MemberIdentity(member_id=x.id, group_instance_id=x.instance_id)
+                for x in members
+            ]
+            request = wire.leave_group.LeaveGroupRequest(group_id=name, members=leaving)
+            run(client.send(CoordinatorDestination(name), request))
+        failures = run(descriptions.delete(client, names))
+        assert not any(failures.values()), failures
+
+
+@contextmanager
+def live_broker(folder: Path) -> Iterator[SaslBroker]:
+    module = "org.apache.kafka.common.security.plain.PlainLoginModule"
+    login = f'{module} required user_{USER}="{PASSWORD}";'
+    settings = SETTINGS | {
+        "sasl.enabled.mechanisms": "PLAIN",
+        "listener.name.closed.plain.sasl.jaas.config": login,
+        "group.initial.rebalance.delay.ms": "0",
+        "wal.part.bytes": str(2 << 20),
+    }
+    given = [f"{name}={value}" for name, value in settings.items()]
+    with sasl_broker(folder, *given, cluster_id=folder.name) as broker:
+        yield broker

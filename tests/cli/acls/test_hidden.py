@@ -8,6 +8,7 @@ from functools import partial
 import pytest
 
 from metadata.cluster.acls import AclPermission
+from partitions.client.groups.share_consumer import ShareConsumer
 from partitions.internal_topics import CONSUMER_OFFSETS, TRANSACTION_STATE
 from tests.cli.acls.kit import SimSite, acl
 
@@ -90,3 +91,91 @@ def test_a_hidden_coordinator_without_a_leader_is_noticed(site, topic, lines):
     for line in lines:
         result = site.user(f"{line} --timeout 2")
         assert result.code != 0 and "has no leader" in result.err, (line, result)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "cluster balance --sample 0",
+        "broker decommission 3 --dry-run",
+        "broker replace 3 --with 1 --dry-run",
+        "broker remove 3 --dry-run",
+    ],
+)
+def test_a_hidden_topic_on_a_dead_broker_counts(site, line):
+    site = site(3)
+    site.admin("topic create t -p 1 -r 1", "topic reassign t --brokers 3")
+    site.kill(3)
+    site.allow("ALTER cluster")
+    assert "DESCRIBE on all topics" in denial(site.user(line))
+
+
+def test_apply_does_not_claim_to_create_a_hidden_topic(site, tmp_path):
+    site = site()
+    site.admin("topic create t -p 1")
+    site.allow("CREATE cluster")
+    (tmp_path / "file").write_text("[topics.t]\npartitions = 1\n")
+    assert "DESCRIBE" in denial(site.user(f"apply {tmp_path}/file --dry-run"))
+
+
+def test_a_hidden_queue_keeps_its_settings(site):
+    site = site()
+    site.admin("queue create q --backoff 7s")
+    site.allow("CREATE cluster", "ALTER_CONFIGS group:q")
+    before = site.command("config list --group q --changed").out
+    assert "already exists" in denial(site.user("queue create q"))
+    assert site.command("config list --group q --changed").out == before
+
+
+def test_a_worker_starts_no_second_group_because_settings_are_hidden(site):
+    site = site()
+    site.admin("topic create t -p 1")
+    member = ShareConsumer(site.client, "workers", "m", "t", print)
+    for _ in range(3):
+        site.run(member.keep())
+        site.sleep(5)
+    site.allow("READ topic:t", "READ group:*")
+    assert "as in t:workers" in denial(site.user("queue work t -- true"))
+
+
+@pytest.mark.parametrize(
+    ("given", "missing"),
+    [
+        (["DESCRIBE topic:t"], "DESCRIBE on it"),
+        (["DESCRIBE topic:*"], "DESCRIBE_CONFIGS on the topics later"),
+    ],
+)
+def test_a_hidden_delay_topic_is_not_missing(site, given, missing):
+    site = site()
+    site.admin("topic create t -p 1", "delay create t --delay-topic later")
+    site.allow(*given)
+    last = json.loads(denial(site.user("delay describe t -o json")).splitlines()[-1])
+    assert last["error_kind"] == "denied" and missing in last["error"]
+
+
+def test_a_reset_of_all_topics_says_that_some_are_hidden(site):
+    site = site()
+    site.admin(
+        "topic create t u -p 1", "group reset-offsets g --topic t --topic u --to-earliest --execute"
+    )
+    site.allow("READ topic:t", "READ group:g")
+    line = "group reset-offsets g --all-topics --to-latest --execute"
+    assert "permission DESCRIBE" in site.user(line).err
+    assert "permission" not in site.command(line).err
+
+
+def test_a_dry_run_says_that_it_cannot_tell_whether_the_schemas_are_protected(site):
+    site = site()
+    site.admin("topic create _schemas -p 1 -c cleanup.policy=compact")
+    site.allow("DELETE topic:_schemas")
+    assert "DESCRIBE_CONFIGS" in site.user("topic delete _schemas --dry-run").err
+
+
+def test_the_security_check_names_delay_topics(site):
+    site = site()
+    site.admin("topic create t -p 1")
+    before = site.command("security check")
+    site.admin("delay create t")
+    after = site.command("security check")
+    assert (after.code, after.out) == (before.code, before.out)
+    assert "whoever may write to delay.t also writes to t" in after.err

@@ -33,9 +33,11 @@ routes = ConsoleRoutes()
 
 async def all_delay_topics(visit: Visit) -> list[delays.DelayTopic]:
     """Return the delay topics whose settings the user may read."""
-    return await visit.shared(
-        ("rooms",), partial(delays.all_delay_topics, visit.client), DELAY_TOPICS_S
-    )
+    return (await _search(visit)).found
+
+
+async def _search(visit: Visit) -> delays.DelayTopicSearch:
+    return await visit.shared(("rooms",), partial(delays.search, visit.client), DELAY_TOPICS_S)
 
 
 @routes.page("/topics/{topic}/delayed", "topic_delayed.html")
@@ -58,6 +60,7 @@ async def delayed(visit: Visit, topic: str) -> Data:
         "topic": topic,
         "summary": summary(parts),
         "rooms": delay_topics,
+        "missing": [gap] if (gap := (await _search(visit)).gap) else [],
         "totals": delays.totals(totals),
         "records": visit.paged(records),
         "may_read": may_read,

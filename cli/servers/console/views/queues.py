@@ -21,11 +21,12 @@ from partitions.client import ClientError, results
 from partitions.tools.admin.connecting import told
 from partitions.tools.admin.queues import dead_letters
 from partitions.tools.admin.queues.journal import unsent_dead_letters
-from partitions.tools.admin.queues.lookup import ShareQueue, all_queues
+from partitions.tools.admin.queues.lookup import ShareQueue, all_queues, gaps, hides_settings
 from partitions.tools.admin.queues.replay import Replay, ReplayOutcome
 from partitions.tools.admin.queues.stats import stats
 from partitions.tools.admin.share_counts import LOCKED
-from partitions.tools.errors import Failed
+from partitions.tools.admin.topic_partitions import require_not_hidden
+from partitions.tools.errors import Denied, Failed
 
 PER_PAGE: Final = 20
 """The list of queues shows only this many per page, because each queue takes about a dozen requests
@@ -35,6 +36,8 @@ SORTED_MAX: Final = 200
 SORTED_S: Final = 10.0
 """Sorting the list of queues by a message count needs the counts of all queues. They are cached for
 this many seconds."""
+GAPS_S: Final = 60.0
+"""What is hidden from a user is cached for this many seconds, since brokers log each refusal."""
 NUMBERS: Final = (
     *("waiting", "locked", "backoff", "delayed", "overdue"),
     *("done", "expired", "dead", "workers"),
@@ -58,6 +61,10 @@ async def _queues(visit: Visit) -> dict[str, ShareQueue]:
 
 async def _queue(visit: Visit, name: str) -> ShareQueue:
     if (queue := (await _queues(visit)).get(name)) is None:
+        topic, _, group = name.partition(":")
+        await require_not_hidden(visit.client, [topic])
+        if await hides_settings(visit.client, group or topic):
+            raise Denied(f"you lack the permission DESCRIBE_CONFIGS on the group {group or topic}")
         raise ViewRefused(f"There is no queue {name}.", 404)
     return queue
 
@@ -119,6 +126,9 @@ async def listing(visit: Visit) -> Data:
         return found
 
     names = forms.searched(visit, list(queues), str)
+    topics = {each.name or "" for each in (await visit.metadata()).topics}
+    find_gaps = partial(gaps, visit.client, [*queues.values()], topics)
+    missing = {"missing": await visit.shared("gaps of queues", find_gaps, GAPS_S)}
     if visit.sorts_by(*NUMBERS):
         if len(names) > SORTED_MAX:
             raise ViewRefused(
@@ -126,9 +136,10 @@ async def listing(visit: Visit) -> Data:
                 400,
             )
         everything = await visit.shared(("queues", *names), partial(rows, names), SORTED_S)
-        return {"queues": visit.paged(everything, PER_PAGE)}
+        return {"queues": visit.paged(everything, PER_PAGE)} | missing
     page = visit.paged([{"queue": name} for name in names], PER_PAGE)
-    return {"queues": forms.with_rows(page, await rows([each["queue"] for each in page.rows]))}
+    shown = await rows([each["queue"] for each in page.rows])
+    return {"queues": forms.with_rows(page, shown)} | missing
 
 
 async def _dead_letters(visit: Visit, topic: str) -> tuple[list[Data], list[str]]:

@@ -8,18 +8,27 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
+from metadata.input.partition_names import shortened
 from metadata.settings import ConfigSource
 from partitions.client import Client, ClientError, configs, results
 from partitions.client.groups import progress
 from partitions.client.groups.descriptions import (
     GroupProtocol,
     describe,
+    groups_of_brokers,
     list_all_groups,
     list_groups,
 )
 from partitions.errors import ErrorCode
-from partitions.tools.admin.topic_partitions import creation_advice, why_unlisted
-from partitions.tools.errors import Invalid, NotFound
+from partitions.tools.admin.delays import DELAY_PREFIX
+from partitions.tools.admin.topic_partitions import (
+    creation_advice,
+    hidden,
+    require_not_hidden,
+    why_unlisted,
+)
+from partitions.tools.errors import Denied, Invalid, NotFound
+from partitions.tools.notices import note
 from raftlog.time_slices import slices
 
 PREFIX: Final = "dlq."
@@ -48,10 +57,10 @@ class ShareQueue(NamedTuple):
 async def dead_letter_topics(client: Client, groups: Collection[str]) -> dict[str, str]:
     """Return the dead-letter topic of each group that has one, and whose settings may be read."""
     found = {}
-    hidden = (ErrorCode.GROUP_AUTHORIZATION_FAILED, ErrorCode.INVALID_REQUEST)
+    accept = (ErrorCode.GROUP_AUTHORIZATION_FAILED, ErrorCode.INVALID_REQUEST)
     for some in slices(sorted(groups), _SETTINGS_AT_ONCE):
         said = await configs.describe(
-            client, configs.ConfigOwnerType.GROUP, some, [DEAD_LETTER_SETTING], accept=hidden
+            client, configs.ConfigOwnerType.GROUP, some, [DEAD_LETTER_SETTING], accept=accept
         )
         for group, own in said.items():
             if DEAD_LETTER_SETTING in own and (topic := own[DEAD_LETTER_SETTING].value):
@@ -60,8 +69,8 @@ async def dead_letter_topics(client: Client, groups: Collection[str]) -> dict[st
 
 
 async def _setting_sources(client: Client, group: str) -> set[int]:
-    hidden = (ErrorCode.GROUP_AUTHORIZATION_FAILED,)
-    said = await configs.describe(client, configs.ConfigOwnerType.GROUP, [group], accept=hidden)
+    accept = (ErrorCode.GROUP_AUTHORIZATION_FAILED,)
+    said = await configs.describe(client, configs.ConfigOwnerType.GROUP, [group], accept=accept)
     return {entry.config_source for entry in said.get(group, {}).values()}
 
 
@@ -165,11 +174,75 @@ async def _find(
         if queues:
             return queues[0]
         dead_letter_topic = PREFIX + topic
-    if dead_letter_topic is None:
+    if dead_letter_topic is None and not await hides_settings(client, chosen):
         raise NotFound(f"no such queue: {name}", "`quorate queue list` lists the queues")
     return ShareQueue(
         name, topic, chosen, dead_letter_topic if dead_letter_topic in topics else None, configured
     )
+
+
+async def find_with_dead_letters(client: Client, name: str) -> ShareQueue:
+    """Find a queue as `find_queue` does, but raise Denied if its dead-letter topic is hidden. Tell
+    the user if that topic is only assumed, because the group's settings are hidden."""
+    queue = await find_queue(client, name)
+    lacks = f"you lack the permission DESCRIBE_CONFIGS on the group {queue.group}"
+    is_assumed = queue.configured_topic is None and await hides_settings(client, queue.group)
+    if queue.dead_letter_topic is None:
+        if is_assumed:
+            raise Denied(f"the dead-letter topic of {name} is unknown: {lacks}")
+        await require_not_hidden(client, [queue.configured_topic or PREFIX + queue.topic])
+    elif is_assumed:
+        note(f"quorate: assuming that the dead letters go to {queue.dead_letter_topic}: {lacks}")
+    return queue
+
+
+async def require_only_reader(client: Client, topic: str) -> None:
+    """Raise Denied if share groups read `topic`, and none of them has its name.
+
+    This is for a user from whom the groups' settings are hidden. Joining the group of the topic's
+    name would start a second group, which gets every message again.
+    """
+    listed = await client.retrying(partial(list_all_groups, client), idempotent=True)
+    shared = [each.group for each in listed if each.type == GroupProtocol.SHARE]
+    for group in [] if topic in shared else shared:
+        if topic in await topics_read_by(client, group):
+            raise Denied(
+                f"to tell which group is that of the queue {topic}, you need the permission "
+                "DESCRIBE_CONFIGS on the groups",
+                f"or name it, as in {topic}:{group} or {topic}:{topic}",
+            )
+
+
+async def gaps(
+    client: Client, found: Sequence[ShareQueue], topics: Collection[str] | None
+) -> list[str]:
+    """Say what a list of the queues `found` lacks, because it is hidden from the user.
+
+    `topics` are those that the user may describe, or None if the list only has named queues.
+    """
+    texts = []
+    if topics is not None:
+        # The list of queues itself reports the coordinators that are missing.
+        listed, _ = await groups_of_brokers(client, client.routes.brokers)
+        # A queue that no worker has read yet has no group, only that group's settings.
+        names = {each for each in topics if not each.startswith(("_", PREFIX, DELAY_PREFIX))}
+        names -= {each.topic for each in found}
+        names |= {each.group for each in listed if each.type == GroupProtocol.SHARE}
+        kind = configs.ConfigOwnerType.GROUP
+        for some in slices(sorted(names), _SETTINGS_AT_ONCE):
+            names -= (await configs.readable(client, kind, some, [DEAD_LETTER_SETTING])).keys()
+        if names:
+            texts.append(
+                "there may be more queues: you lack the permission DESCRIBE_CONFIGS on the groups "
+                + shortened(sorted(names), 0, "group")
+            )
+    beside = {name for x in found for name in (x.configured_topic, DELAY_PREFIX + x.topic) if name}
+    if denied := await hidden(client, beside.difference(topics or ())):
+        texts.append(
+            "dead and delayed messages may not be counted: you lack the permission DESCRIBE on the "
+            f"topics {shortened(denied, 0, 'topic')}"
+        )
+    return texts
 
 
 async def require_queue(client: Client, *names: str) -> set[str]:

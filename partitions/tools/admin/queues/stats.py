@@ -13,9 +13,16 @@ from partitions.tools.admin import configs, delays
 from partitions.tools.admin.connecting import doing
 from partitions.tools.admin.groups import COORDINATOR
 from partitions.tools.admin.queues.journal import unsent_dead_letters
-from partitions.tools.admin.queues.lookup import ShareQueue, all_queues, find_queues, require_queue
+from partitions.tools.admin.queues.lookup import (
+    ShareQueue,
+    all_queues,
+    find_queues,
+    gaps,
+    require_queue,
+)
 from partitions.tools.admin.queues.progress import RecordCounter, backlogs, offsets
 from partitions.tools.admin.share_counts import BACKOFF, LOCKED, ShareCounts
+from partitions.tools.notices import note
 
 
 class QueueLimit(TypedDict):
@@ -76,12 +83,15 @@ async def listed(client: Client, names: Sequence[str]) -> list[QueueStats]:
     Locked messages and those in backoff are counted too, by blocking HTTP requests for the brokers'
     metrics. What queues have in common is requested once, since it grows with their number.
     """
+    topics = None
     if names:
         queues = await find_queues(client, names, complete=True)
     else:
         topics = await require_queue(client)
         with doing("listing the groups", COORDINATOR):
             queues = await all_queues(client, topics, complete=True)
+    for text in await gaps(client, queues, topics):
+        note(f"quorate: {text}")
     by_target: dict[str, list[delays.DelayTopic]] = {}
     for delay_topic in await delays.all_delay_topics(client, [each.topic for each in queues]):
         by_target.setdefault(delay_topic.target, []).append(delay_topic)

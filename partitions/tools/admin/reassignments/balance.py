@@ -308,7 +308,9 @@ async def plan(client: Client, sample_s: float) -> Plan:
     before = await ask_all(client) if sample_s else {}
     await client.network.sleep(sample_s)
     seen = await ask_all(client)
-    found = situation(await moving.layout(client), seen, before, sample_s)
+    there = await moving.layout(client)
+    await log_dirs.require_all_topics_visible(client, {topic for topic, _ in there.replicas})
+    found = situation(there, seen, before, sample_s)
     return Plan(found, balance(found.members, found.partitions))
 
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from typing import TypedDict
 
-from partitions.client import ANY, Client, ClientError
+from partitions.client import ANY, Client, ClientError, visibility
 from partitions.errors import ErrorCode
 from partitions.tools.admin.cluster_description import metadata
 from partitions.tools.admin.reassignments import moving
 from partitions.tools.admin.reassignments.balance import BrokerChange
+from partitions.tools.notices import note
 
 
 class FailedElection(TypedDict):
@@ -48,6 +49,8 @@ async def restore(client: Client, *, dry_run: bool) -> LeadersSummary:
                 elif code != ErrorCode.ELECTION_NOT_NEEDED:
                     reason = result.error_message or str(ClientError.of(code, "it was refused"))
                     failures.append({"topic": topic.topic, "partition": number, "reason": reason})
+    if await visibility.hidden_topics(client) != 0:
+        note("quorate: only the topics on which you have the permission DESCRIBE are counted")
     before = Counter(leaders.values())
     after = Counter(
         (leaders | {key: preferred[key] for key in preferred.keys() & changed}).values()

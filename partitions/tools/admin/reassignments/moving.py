@@ -10,7 +10,7 @@ from typing import NamedTuple, TypedDict
 from metadata.cluster.decisions.balance import TopicAndPartition
 from partitions import wire
 from partitions.client import ALL_ERRORS, CONTROLLER, Client, ClientError, TopicPartition, topics
-from partitions.client.errors import unless_lacking
+from partitions.client.errors import missing_permission, unless_lacking
 from partitions.client.pending_operations import listed as listed_operations
 from partitions.errors import ErrorCode
 from partitions.tools.admin import log_dirs, quorum
@@ -212,7 +212,8 @@ async def elect_preferred(client: Client) -> wire.elect_leaders.ElectLeadersResp
     )
     answer = await client.send(CONTROLLER, request)
     if answer.error_code:
-        raise ClientError.of(answer.error_code, "the leaders were not changed")
+        why = missing_permission(request.API_KEY, answer.error_code)
+        raise ClientError.of(answer.error_code, why or "the leaders were not changed")
     return answer
 
 

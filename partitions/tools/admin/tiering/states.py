@@ -19,6 +19,7 @@ from partitions.client import (
 from partitions.client.configs import ConfigOwnerType
 from partitions.errors import ErrorCode
 from partitions.tools.admin.topics import PartitionRow, TierState, partition_rows
+from partitions.tools.errors import Denied
 from raftlog.time_slices import slices
 
 AT_ONCE: Final = 250
@@ -54,6 +55,16 @@ async def _states_at(
             found |= await tiering.states(client, broker, some)
             some, partitions = [], 0
     return found
+
+
+async def require_readable(client: Client, name: str) -> None:
+    """Raise Denied if the topic's tiering state is hidden from the user.
+
+    It would seem not to be tiered, or to have leaders that do not respond.
+    """
+    if not await configs.readable(client, ConfigOwnerType.TOPIC, [name], [ENABLE]):
+        text = f"the tiering state of {name} is hidden from you"
+        raise Denied(text, "that takes the permission DESCRIBE_CONFIGS on the topic")
 
 
 async def states(

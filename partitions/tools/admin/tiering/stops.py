@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from partitions import wire
 from partitions.client import Client, TopicPartition, tiering
 from partitions.tools.admin.connecting import doing
-from partitions.tools.admin.tiering.states import states, tiered
+from partitions.tools.admin.tiering.states import require_readable, states, tiered
 from partitions.tools.admin.topics import partition_rows
 from partitions.tools.errors import BadReference
 
@@ -58,6 +58,7 @@ async def stopped(
                 stop["folder"],
             )
     if not told and not await tiered(client, [name]):
+        await require_readable(client, name)
         return found, []
     unknown = [each.partition for each in topic_partitions if each not in told]
     return found, unknown

@@ -553,6 +553,15 @@ async def test_users_acls_and_quotas(secure):
         assert (await secure.data(f"/{name}"))[name]["rows"] == []
 
 
+async def test_a_queue_with_hidden_settings_is_not_called_missing(secure):
+    await topics.create(secure.client, "jobs", 1, 1)
+    await allow(secure.client, "alice", AclOperation.DESCRIBE, AclResourceType.TOPIC, "jobs")
+    await secure.log_in("alice")
+    assert (await secure.get("/queues/jobs")).status == 403
+    for path in ("/queues", "/topics/jobs/delayed"):
+        assert "you lack the permission DESCRIBE_CONFIGS" in (await secure.get(path)).text
+
+
 async def test_everything_is_done_as_the_user(secure):
     for name in ("t", "secret"):
         await topics.create(secure.client, name, 1, 1)
