@@ -118,6 +118,8 @@ def _as_declared(wanted: pa.DataType, declared: pa.DataType) -> pa.DataType:
         return with_item(wanted, _as_declared(item_of(wanted), item_of(declared)))
     if tag_of(declared) is TypeTag.BASE64 and is_number(wanted):
         return declared
+    if declared == bare(wanted) == pa.date32():
+        return wanted  # The user may have declared that it takes integers.
     has_own_unit = times.takes_integers(declared) or declared == pa.date32()
     if has_own_unit and types.is_temporal(bare(wanted)):
         return declared

@@ -179,6 +179,13 @@ def test_the_user_may_declare_an_integer_a_date():
     assert rows([b'{"x":1}'], given={"x": pa.date32()}) == [{"x": date(1970, 1, 2)}]
 
 
+def test_the_users_date_takes_integers_where_the_schema_has_dates_as_text(registry):
+    publish(registry, [{"properties": {"x": {"anyOf": [DAY, {}]}}}], schemaType="JSON")
+    values = [framed(1, b'{"x":"2026-01-31"}'), framed(1, b'{"x":1}')]
+    found = rows(values, registry, given={"x": pa.date32()})
+    assert found == [{"x": date(2026, 1, 31)}, {"x": date(1970, 1, 2)}]
+
+
 MILLIS = {"type": "int", "connect.name": "io.debezium.time.Time"}, 10**3
 MICROS = {"type": "long", "connect.name": "io.debezium.time.MicroTime"}, 10**6
 NANOS = {"type": "long", "connect.name": "io.debezium.time.NanoTime"}, 10**9
