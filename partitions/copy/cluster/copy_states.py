@@ -10,6 +10,7 @@ parses it.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from partitions.client import Client, imports
@@ -99,11 +100,19 @@ def text_in(entries: Entries) -> str:
     return "" if entry is None else entry.value or ""
 
 
-async def mirrored(client: Client) -> dict[str, CopyState]:
+async def mirrored(
+    client: Client, on_unreadable: Callable[[str], None] = lambda name: None
+) -> dict[str, CopyState]:
     """Find the topics of a cluster that a mirror is filling. Returns, by topic name, each one's
-    source cluster and topic, and the reason if its mirroring has stopped."""
+    source cluster and topic, and the reason if its mirroring has stopped.
+
+    `on_unreadable` is called for each topic that may be one, but whose settings are hidden.
+    """
     names = [topic.name for topic in (await latest_metadata(client)).topics if topic.name]
     settings = await client.retrying(lambda: described(client, ConfigOwnerType.TOPIC, names))
+    for name in names:
+        if name not in settings:
+            on_unreadable(name)
     copy_states = {name: decode(text_in(entries)) for name, entries in settings.items()}
     return {
         name: copy_state

@@ -25,6 +25,7 @@ from partitions.copy.comparison import (
     overtaken_text,
     purge_text,
 )
+from partitions.copy.findings import some_of
 from partitions.copy.mirror import groups, promoted
 from partitions.copy.mirror.tombstones import Doubts
 from partitions.copy.mirror.topic_settings import TopicSettings
@@ -37,6 +38,7 @@ from partitions.copy.model import (
     TopicSelection,
     offsets_text,
 )
+from partitions.internal_topics import INTERNAL_TOPICS
 
 
 class MirrorState(StrEnum):
@@ -85,7 +87,8 @@ async def status(
 
     The target is read first. So if a copy is ahead, the source must have lost records.
     """
-    mirrored = await copy_states.mirrored(target)
+    unreadable: list[str] = []
+    mirrored = await copy_states.mirrored(target, unreadable.append)
     own = {name: copy_state for name, copy_state in mirrored.items() if wanted(name)}
     listed = (await target.metadata(own)).topics if own else []
     topic_partitions = [
@@ -100,6 +103,10 @@ async def status(
         there, findings = await audit.run()
         reasons |= audit.reasons
         reported = {n for n in audit.overtaken if mirrored[n].stopped_by is CopyFaultKind.OVERTAKEN}
+    elif unknown := [name for name in unreadable if wanted(name) and name not in INTERNAL_TOPICS]:
+        text = "mirrored topics may be missing, because this user lacks DESCRIBE_CONFIGS on "
+        text += some_of(unknown)
+        findings.append(ComparisonFinding(CopySubject.TOPIC, CopyVerdict.NOTICE, text))
     topics = {topic.name: topic for topic in there.topics} if there else {}
     for name in filter(wanted, reasons):
         # The copier may not have added new partitions yet.

@@ -10,6 +10,7 @@ from partitions.copy.backup import pruning
 from partitions.copy.cluster import describing
 from partitions.copy.comparison import compare
 from partitions.copy.mirror.following import Mirror
+from partitions.copy.mirror.status import status
 from tests.partitions.copy.kit import SECOND_US, Site, committed, pause, values
 
 ACLS = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
@@ -27,9 +28,9 @@ def site():
     return site
 
 
-async def hide(site):
+async def hide(site, **acl_fields):
     acl = wire.create_acls.AclCreation(
-        **DENY_ALL, resource_name="t", resource_pattern_type=3, permission_type=2
+        **DENY_ALL | {"permission_type": 2} | acl_fields, resource_name="t", resource_pattern_type=3
     )
     await site.old.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[acl]))
     await site.sleep(SECOND_US)
@@ -114,3 +115,12 @@ def test_a_missing_permission_is_a_named_difference_and_the_rest_is_copied(site,
     done = site.run(site.backup())
     (difference,) = compare(done.description, done.description).differences
     assert named in difference and done.bytes
+
+
+def test_the_status_of_a_target_alone_names_topics_whose_settings_are_hidden(site):
+    def notices():
+        return site.run(status(site.old, None, lambda name: True)).comparison.notices
+
+    assert notices() == []
+    site.run(hide(site, operation=3, permission_type=3))  # Now it may only read the topic.
+    assert [each.rpartition(" lacks ")[2] for each in notices()] == ["DESCRIBE_CONFIGS on t"]
