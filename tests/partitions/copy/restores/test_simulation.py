@@ -11,8 +11,8 @@ from tests.soak import first
 
 pytestmark = pytest.mark.sim
 
-EVER_FAILED = [1, 2, 3, 4, 8, 10, 14, 16, 125, 148, 262, 10139]
-"""Seeds that have failed, with at least one for each kind of fault of 0.8.0."""
+EVER_FAILED = [3, 10, 15, 16, 142, 262, 50015, 50025, 50030, 50052, 50102, 50107]
+"""Seeds that have failed, or with which a mutant fails."""
 
 
 @pytest.mark.parametrize(
@@ -35,7 +35,7 @@ MUTANTS = [
         "    return options\n    name = ",
         "advice harms another",
     ),
-    (plan._left_out, "is_whole and last and last.is_kept", "False", "records are missing in"),
+    (plan._left_out, "is_whole and last and last.is_kept", "False", "no advice leads"),
     (planned_groups.to_earliest, "name if is_whole", "name if True", "advice resets too much"),
     (saved_schemas.SavedSchemas._replay, "in points:", "in points[-1:]:", "schemas are missing"),
 ]
@@ -48,5 +48,5 @@ MUTANTS = [
 def test_mutant_is_caught(function, right, wrong, harm, monkeypatch):
     mutate(monkeypatch, function, right, wrong)
     with pytest.raises(AssertionError, match=f"^({harm})"):
-        for seed in [*EVER_FAILED, *range(100)]:
+        for seed in [*EVER_FAILED, *range(300)]:
             run_seed(seed)
