@@ -80,17 +80,21 @@ async def best_copy(
     time_ms: int,
     *,
     is_table: bool,
+    was_compacted: bool,
     skips_damage: bool,
 ) -> Holding:
     """Return the holding to restore, of a partition that may have been copied anew after the time.
 
     In a topic that was always compacted (`is_table`), a new copy only needs a value for each key.
+    `was_compacted` says whether it was at the time.
     """
 
     async def stored(holding: Holding) -> StoredCopy:
         assert holding.copy is not None
         folder = layout.folder_of(partition, holding.copy.generation)
-        return StoredCopy(repository, await repository.segments(folder))
+        return StoredCopy(
+            repository, await repository.segments(folder), was_compacted=was_compacted
+        )
 
     while fresh := held.successor:
         if held.fault or fresh.is_truncated or not fresh.start <= held.end <= fresh.end:

@@ -104,12 +104,15 @@ async def _with_more(
     The newest copy of each kind is enough, because its restore names the next one.
     """
     planned = StoredCopy(repository, plan.segments[partition])
+    topic = plan.origins[partition.topic_id].topic
     newest: dict[bool, int] = {}
     for copy in sorted(copies.values(), reverse=True):
         if newest and not copy.was_uncompacted:
             continue
         folder = layout.folder_of(partition, copy.generation)
-        stored = StoredCopy(repository, await repository.segments(folder))
+        was_compacted = topic.is_compacted or not copy.was_uncompacted
+        segments = await repository.segments(folder)
+        stored = StoredCopy(repository, segments, was_compacted=was_compacted)
         span = OffsetSpan(0, copy.end)
         is_contradicted = await stored.contradicts(planned, span)
         if is_contradicted or await stored.has_more_than(planned, span):

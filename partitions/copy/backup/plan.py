@@ -485,8 +485,8 @@ async def _holdings(
             plan.findings.append(notice(FindingKind.POINT_PARTIAL))
         found |= held
     if time_ms is not None:
-        tables = {id for id, each in plan.origins.items() if each.topic.is_compacted}
-        tables -= plan.uncompacted_ms.keys()
+        compacted = {id for id, each in plan.origins.items() if each.topic.is_compacted}
+        tables = compacted - plan.uncompacted_ms.keys()
         for at, own in found.items():
             # Schemas are read from the old copy and then from the new one.
             if at.topic_id in merged and own.successor and not own.successor.is_partial:
@@ -495,7 +495,14 @@ async def _holdings(
         copied_anew = [at for at, own in found.items() if own.successor]
         choose = partial(best_copy, repository, skips_damage=choice.skips_damage)
         best = await repository.each(
-            partial(choose, at, found[at], time_ms, is_table=at.topic_id in tables)
+            partial(
+                choose,
+                at,
+                found[at],
+                time_ms,
+                is_table=at.topic_id in tables,
+                was_compacted=at.topic_id in compacted,
+            )
             for at in copied_anew
         )
         found.update(zip(copied_anew, best, strict=True))

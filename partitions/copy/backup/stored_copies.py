@@ -1,7 +1,8 @@
 """Compares the records of two copies (generations) that a backup has of one partition.
 
 The keys of objects do not say which offsets compaction has removed, so records have to be read.
-Equal copies are recognized by their sizes, and a comparison ends at its first finding.
+Equal copies of a topic that is not compacted are recognized by their sizes, and a comparison
+ends at its first finding.
 """
 
 from __future__ import annotations
@@ -25,8 +26,17 @@ Records = AsyncGenerator[tuple[int, Digest], None]
 class StoredCopy:
     """The records in some segments of a partition. Those that cannot be read count as absent."""
 
-    def __init__(self, repository: Repository, segments: PackedList[BackupSegment]) -> None:
+    def __init__(
+        self,
+        repository: Repository,
+        segments: PackedList[BackupSegment],
+        *,
+        was_compacted: bool = False,
+    ) -> None:
+        """With `was_compacted`, sizes prove nothing: a batch that gets a delete horizon can grow by
+        as much as compaction removes."""
         self.segments = segments
+        self._was_compacted = was_compacted
         self._repository = repository
 
     def _parts(self, span: OffsetSpan) -> Iterator[tuple[BackupSegment, int, int]]:
@@ -58,7 +68,7 @@ class StoredCopy:
 
     async def lacking_in(self, other: StoredCopy, span: OffsetSpan) -> Records:
         """Yield the records in `span` that another copy of the same log lacks."""
-        if await self._size(span) == await other._size(span):
+        if not self._was_compacted and await self._size(span) == await other._size(span):
             return
         async with aclosing(self.records(span)) as ours, aclosing(other.records(span)) as theirs:
             candidate = await anext(theirs, None)

@@ -11,7 +11,7 @@ from tests.soak import first
 
 pytestmark = pytest.mark.sim
 
-EVER_FAILED = [3, 10, 15, 16, 142, 262, 50015, 50025, 50030, 50052, 50102, 50107]
+EVER_FAILED = [3, 10, 15, 16, 142, 262, 50015, 50025, 50030, 50052, 50102, 50107, 50980]
 """Seeds that have failed, or with which a mutant fails."""
 
 
