@@ -14,6 +14,7 @@ NAMES_MAX: Final = 5
 LINES_MAX: Final = 34
 """The paragraphs of one restore take at most this many lines of a terminal of `COLUMNS`."""
 COLUMNS: Final = 80
+LONG_CURE_CHARACTERS: Final = 4 * COLUMNS
 
 _BETWEEN: Final = "between the recovery points --time {earlier} and --time {later}"
 _MAY_SKIP: Final = "it may skip records, unless you run {cures}"
@@ -253,14 +254,17 @@ def some_of(names: Collection[str], count_max: int = 10) -> str:
 def summary(findings: Iterable[CopyFinding]) -> list[str]:
     """Return the lines to print: a paragraph for each kind of finding, with the differences first.
 
-    The kinds that do not fit into `LINES_MAX` are only counted.
+    If the differences do not fit into `LINES_MAX`, long commands are cut short. The kinds that
+    still do not fit are only counted.
     """
     order = list(FindingKind)
     by_kind: dict[tuple[bool, FindingKind], list[CopyFinding]] = {}
     for each in sorted(findings, key=lambda each: (not each.is_difference, order.index(each.kind))):
         by_kind.setdefault((each.is_difference, each.kind), []).append(each)
-    differences = [alike for (is_difference, _), alike in by_kind.items() if is_difference]
-    has_space = sum(_height(_paragraph(alike, True)) for alike in differences) <= LINES_MAX
+    is_whole = _differences_fit(by_kind.values())
+    if not is_whole:
+        by_kind = {key: [*map(_with_short_cures, alike)] for key, alike in by_kind.items()}
+    has_space = _differences_fit(by_kind.values())
     lines, unshown = list[str](), list[str]()
     for (is_difference, kind), alike in by_kind.items():
         paragraph = _paragraph(alike, with_cures=is_difference and has_space)
@@ -271,9 +275,26 @@ def summary(findings: Iterable[CopyFinding]) -> list[str]:
             unshown.append(f"{len(alike)} {severity} of the kind {kind.name.lower()}")
     if unshown:
         lines.append(f"quorate: not shown: {shortened(unshown, 0, '', NAMES_MAX)}")
-    if unshown or any(len(alike) > NAMES_MAX for alike in by_kind.values()):
-        lines.append("quorate: --output json lists every finding, with its advice")
+    if unshown or not is_whole or any(len(alike) > NAMES_MAX for alike in by_kind.values()):
+        # A finished restore cannot be repeated, not even as a dry run.
+        lines.append(
+            "quorate: --dry-run --output json lists all, on a cluster without these topics"
+        )
     return lines
+
+
+def _differences_fit(kinds: Iterable[list[CopyFinding]]) -> bool:
+    paragraphs = [_paragraph(alike, True) for alike in kinds if alike[0].is_difference]
+    return sum(map(_height, paragraphs)) <= LINES_MAX
+
+
+def _with_short_cures(finding: CopyFinding) -> CopyFinding:
+    """Drop all options of a long command, so that it is refused instead of doing half the job."""
+    cures = [
+        (*cure[:4], "...") if len(cure_text(cure)) > LONG_CURE_CHARACTERS else cure
+        for cure in finding.cures
+    ]
+    return finding._replace(cures=tuple(cures))
 
 
 def _paragraph(alike: list[CopyFinding], with_cures: bool) -> list[str]:

@@ -241,6 +241,20 @@ def test_each_of_a_few_differences_has_its_command():
     ]
 
 
+@pytest.mark.parametrize(("topics", "is_whole"), [(30, True), (100, False)])
+def test_a_long_command_hides_no_difference(topics, is_whole):
+    options = [word for n in range(topics) for word in ("--topic", f"inventory.table_{n:020}")]
+    wide = command("group reset-offsets", "wide", *options)
+    found = [started(difference, "wide")._replace(cures=(wide,)), started(difference, "small")]
+    lines = summary(found)
+    assert lines[0].startswith("quorate: differs: group wide got its first offsets")
+    assert " ".join(lines).split("`")[1::2] == [
+        " ".join(wide) if is_whole else "quorate group reset-offsets wide ...",
+        "quorate group reset-offsets small --execute",
+    ]
+    assert ("--output json" in lines[-1]) != is_whole
+
+
 @pytest.mark.parametrize("length", [8, 5000])
 def test_any_restore_fits_on_two_screens(length, capsys):
     findings = []
