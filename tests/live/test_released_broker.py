@@ -67,7 +67,8 @@ def test_a_delay_topic_of_857b1237_delivers_what_it_holds_once(tmp_path):
     with broker.running(now_s=time.time() - 3600):
         ask("topic create t -p1 -c cleanup.policy=compact")
         ask("delay create t")
-        ask("produce t --delay 0s", "without a key")
+        (tmp_path / "line").write_text("without a key")  # Today's command would not send it.
+        broker.quorate("produce", "t", "--delay", "0s", "--file", tmp_path / "line")
         ask("produce t --delay 0s --key k", "delivered")
         ask("produce t --delay 30m --key k", "cancelled", *waiting)
         ask("delay cancel t --offset 2")
