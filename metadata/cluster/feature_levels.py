@@ -35,6 +35,9 @@ Until then, brokers only write what the release of the present level can read. N
 | | `OwnerTokenSet`, and the tokens in the object store that show which cluster owns it |
 | | a committed offset without a leader epoch dates from before any rollback of the log |
 | | the entry with which the key-value store skips revisions after a restore of the disks |
+| 11 | `format.version=8` in `meta.properties` |
+| | the groups of users count in ACLs |
+| | dynamic settings for a minimum replication factor, and `ssl.allow.san.changes` |
 
 A new format belongs to a new level, unless the newest level was never in use. A new level needs a
 new `directory_version`.
@@ -53,7 +56,7 @@ if TYPE_CHECKING:  # Commands need only the constants, and start sooner without 
 LEVEL_FEATURE: Final = "quorate.version"
 """The name of the cluster's feature level in Kafka's UpdateFeatures API."""
 LEVEL_MIN: Final = 1
-LEVEL_MAX: Final = 10
+LEVEL_MAX: Final = 11
 """The highest level that this release supports. New clusters start at it."""
 FEATURES: Final = (FeatureRange(LEVEL_FEATURE, LEVEL_MIN, LEVEL_MAX),)
 """What a broker of this release announces when it registers."""
@@ -88,8 +91,11 @@ OFFSET_HISTORIES: Final = 10
 OBJECT_STORE_OWNER: Final = 10
 STORE_SKIPS: Final = 10
 TIMELINES: Final = 10
-"""Each constant from COMPACTION to TIMELINES is the lowest feature level at which a cluster may use
-the feature of that name.
+GROUP_PRINCIPALS: Final = 11
+MINIMUM_REPLICATION: Final = 11
+SAN_CHANGES: Final = 11
+"""Each constant from COMPACTION to SAN_CHANGES is the lowest feature level at which a cluster may
+use the feature of that name.
 
 TIMELINES stands for records in the write-ahead log that list the processes that have run on a data
 directory, by which brokers detect that they were started from copied disks.

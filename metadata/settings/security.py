@@ -383,8 +383,7 @@ RENEWALS: Final = (
         "ssl.allow.san.changes",
         boolean(default=False),
         "Whether a renewed certificate may lack [names that clients may be using]"
-        "(../operate/tls.md#renew-or-rotate-a-certificate). It applies to all ports. Brokers "
-        "before 0.10.0 cannot describe their settings while it is `true`.",
+        "(../operate/tls.md#renew-or-rotate-a-certificate). It applies to all ports.",
         dynamic=True,
         kafka_note="In Kafka it needs a restart.",
     ),

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, OFFSET_INVALID, Producer, TopicPartition
 
-from metadata.cluster.feature_levels import LEVEL_MAX, directory_version
+from metadata.cluster.feature_levels import LEVEL_MAX, TIMELINES, directory_version
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import read_properties
 from tests.isolation import python_path
@@ -17,15 +17,17 @@ from tests.live.cluster import Cluster, running
 from tests.live.conftest import Command
 from tests.live.load import IMPATIENT, PATIENCE_S, Load, check_exactly_once, loading, read_all
 from tests.live.waiting import wait_for
-from tests.releases import BELOW_TOP_LEVEL, RELEASES, Release, released_code
+from tests.releases import RELEASES, Release, released_code
 
 pytestmark = pytest.mark.live
 
 BROKERS = (1, 2, 3)
 PARTITIONS = 6
+BEFORE_TIMELINES = [each for each in RELEASES if each.level < TIMELINES][-1]
+"""The last release whose upgrade changes what running brokers write to their write-ahead logs."""
 
 
-@pytest.fixture(params=sorted({BELOW_TOP_LEVEL, *RELEASES[-2:]}), ids=lambda each: each.commit)
+@pytest.fixture(params=sorted({BEFORE_TIMELINES, *RELEASES[-2:]}), ids=lambda each: each.commit)
 def release(request: pytest.FixtureRequest) -> Release:
     return request.param
 

@@ -26,6 +26,7 @@ from metadata.cluster.feature_levels import (
     IMPORTS,
     KAFKAS_VALUES,
     PENDING_OPERATIONS,
+    SAN_CHANGES,
     SCHEMA_CHECKS,
     SHARE_BACKOFF,
     require_level,
@@ -444,6 +445,8 @@ def require_readable(
         require_level(image, DELAY_TOPICS, "delay topics")
     if configs.get(IMPORT_SOURCE) is not None:
         require_level(image, IMPORTS, "topics that are filled from a backup or another cluster")
+    if configs.get("ssl.allow.san.changes") is not None:
+        require_level(image, SAN_CHANGES, "changes of ssl.allow.san.changes without a restart")
     require_tiering_level(image, configs)
     _require_space_level(image, configs)
     if "" in policies:

@@ -236,3 +236,15 @@ def test_values_that_earlier_releases_refuse_need_level_8(resource, name, text) 
             create_topic(former, new, uuid(2), TopicDefaults(1, 1))
         made = create_topic(present, new, uuid(2), TopicDefaults(1, 1)).result
         assert topic_entries(made.configs, BrokerLayers())[name].text == text
+
+
+@pytest.mark.parametrize("resource", [ALL, BROKER])
+def test_allowing_san_changes_dynamically_needs_level_11(resource) -> None:
+    """0.9.0 cannot describe its settings while this one is stored."""
+    former, present = (after(with_topic(), [r.FeatureLevelSet(level)]) for level in (10, 11))
+    name = "ssl.allow.san.changes"
+    with pytest.raises(MetadataError, match="need feature level 11"):
+        change(former, resource, ConfigChange(SET, name, "true"))
+    assert change(former, resource, ConfigChange(DELETE, name, None)).config(resource) == {}
+    allowed = change(present, resource, ConfigChange(SET, name, "true"))
+    assert allowed.config(resource) == {name: "true"}
