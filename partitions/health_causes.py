@@ -24,6 +24,7 @@ class HealthCause(Enum):
     CERTIFICATE = "certificate_expires"
     CERTIFICATE_REFUSED = "certificate_refused"
     CLOCK_SKEW = "clock_skew"
+    GROUP_SOURCES = "group_sources_differ"
     FORMER_ADDRESS = "former_address"
     STALE_DIRECTORY = "old_copy"  # the released spelling
     MOVE = "move_stuck"

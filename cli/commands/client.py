@@ -12,6 +12,7 @@ import click
 from cli.input.completion import complete_topics
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, show_failure, table_lines
+from metadata.input.partition_names import shortened
 from partitions.tools.errors import Failed, Incomplete, TimedOut, Unreachable
 from partitions.tools.words import duration, number, size
 
@@ -34,6 +35,7 @@ COLUMNS: Final = {
     "software": "SOFTWARE",
 }
 TOPICS_SHOWN: Final = 3
+GROUPS_SHOWN: Final = 5
 WATCH_S: Final = 2.0
 
 
@@ -65,6 +67,9 @@ def list_clients(
     ERRORS counts those of logins, Produce and Fetch in the last minute, and every denied
     permission, and names the last one. WRITES has only what was accepted.
 
+    USER'S GROUPS are those that ACLs see, as of each connection's last authentication. The column
+    appears if there are any, and has all of them with --user.
+
     To slow a client down, set a quota. It covers all hosts with that user or client id:
 
     \b
@@ -80,7 +85,7 @@ def list_clients(
         if output == "json":
             emit_json(found.rows)
         else:
-            _emit_table(found, watch)
+            _emit_table(found, watch, has_all_groups=user is not None)
         if not watch:
             break
         for failure in _named(found.missing):
@@ -111,10 +116,13 @@ def _named(missing: list[Failed]) -> list[Failed]:
     return [type(each)(f"clients are missing: {each.reason}") for each in missing]
 
 
-def _emit_table(found: ClientListing, watch: bool) -> None:
+def _emit_table(found: ClientListing, watch: bool, *, has_all_groups: bool) -> None:
     """Print plain columns, since a table that is fitted to the terminal would cut the names. With
     `watch`, replace the screen's contents, and leave out the rows that would scroll it."""
-    lines = table_lines([_cells(row) for row in found.rows], COLUMNS)
+    columns = dict(COLUMNS)
+    if any(row["groups"] for row in found.rows):
+        columns["groups"] = "USER'S GROUPS"
+    lines = table_lines([_cells(row, has_all_groups) for row in found.rows], columns)
     if watch and sys.stdout.isatty():
         screen = shutil.get_terminal_size()
         free = screen.lines - 2 - 2 * len(found.missing)
@@ -127,10 +135,11 @@ def _emit_table(found: ClientListing, watch: bool) -> None:
     echo(*lines)
 
 
-def _cells(row: ClientRow) -> dict[str, str | None]:
+def _cells(row: ClientRow, has_all_groups: bool) -> dict[str, str | None]:
     from partitions.tools.admin.clients import names
 
     new = row["new_connections_per_s"]
+    groups_max = len(row["groups"]) if has_all_groups else GROUPS_SHOWN
     errors = "unknown" if row["errors"] is None else None
     return {
         **{column: text or None for column, text in names(row).items()},
@@ -142,6 +151,7 @@ def _cells(row: ClientRow) -> dict[str, str | None]:
         "errors": f"{row['errors']:,} {row['last_error']}" if row["errors"] else errors,
         "writes": _topics(row["writes"]),
         "reads": _topics(row["reads"]),
+        "groups": shortened(row["groups"], 0, "group", groups_max) or None,
     }
 
 

@@ -248,6 +248,22 @@ LDAP: Final = (
         kafka=False,
     ),
     ConfigDef(
+        "sasl.plain.ldap.user.memberof.attribute",
+        string(None, Pattern(r"[A-Za-z][A-Za-z0-9-]{0,255}", "the name of an attribute")),
+        "The attribute of a user's entry that names its [groups](../operate/acls.md#groups-of-"
+        "users), usually `memberOf`. It needs `sasl.plain.ldap.user.search.base`. Not set: users "
+        "have no groups.",
+        kafka=False,
+    ),
+    ConfigDef(
+        "sasl.plain.ldap.user.memberof.attribute.pattern",
+        string(None, Pattern(r"[^\x00-\x1f]{1,1000}", "a regular expression")),
+        "Only the values of that attribute that this Java regular expression matches count, and "
+        "`$1` is the group's name: `(?i)cn=(.*),ou=kafka,dc=example,dc=org`. Not set: all count, "
+        "and the name is the first value of the DN.",
+        kafka=False,
+    ),
+    ConfigDef(
         "sasl.plain.ldap.bind.dn",
         string(None, _DN),
         "The DN with which the broker binds to the LDAP server to search for users. Not set: it "
@@ -342,6 +358,25 @@ OAUTH: Final = (
         "sasl.oauthbearer.sub.claim.name",
         string("sub", _CLAIM),
         "The claim with the name of the user.",
+    ),
+    ConfigDef(
+        "sasl.oauthbearer.groups.claim.name",
+        string(
+            None,
+            Pattern(
+                r"(?![$.])[^\x00-\x20\[\]]{1,256}", "names of claims, joined by dots, without $"
+            ),
+        ),
+        "The claim with the user's [groups](../operate/acls.md#groups-of-users), such as `groups` "
+        "or `realm_access.roles`. Not set: users have no groups.",
+        kafka=False,
+    ),
+    ConfigDef(
+        "sasl.oauthbearer.groups.claim.delimiter",
+        string(",", Pattern(r"[^\w\s\x00-\x1f]|space|none", "a punctuation mark, space or none")),
+        "What separates the groups if their claim is a string, and not a list. With `none`, a "
+        "string is one group.",
+        kafka=False,
     ),
     ConfigDef(
         "sasl.oauthbearer.clock.skew.seconds",

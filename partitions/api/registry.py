@@ -315,7 +315,7 @@ ADMIN: list[ServedApi[AdminServices]] = [
     _api(ApiKey.IMPORT_ROOM_STATE, 0, 0, delays.import_state),
     _api(ApiKey.DESCRIBE_HEALTH, 0, 1, health.describe),
     _api(ApiKey.END_DRAIN_WAIT, 0, 0, health.end_wait),
-    _api(ApiKey.LIST_CLIENTS, 0, 1, clients.handle),
+    _api(ApiKey.LIST_CLIENTS, 0, 2, clients.handle),
 ]
 SECURITY: list[ServedApi[SecurityServices]] = [
     _api(ApiKey.DESCRIBE_ACLS, 1, 3, acls.describe),

@@ -55,6 +55,7 @@ from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.ops import outages
 from partitions.ops.clocks import ClockWatch
 from partitions.ops.compaction import of_compactions
+from partitions.ops.group_sources import GroupSourceWatch
 from partitions.ops.health import CertificateExpiry
 from partitions.ops.high_watermarks import HighWatermarks
 from partitions.ops.share_summaries import ShareSummaries
@@ -307,6 +308,12 @@ class Broker:
         self._make_watches(host.transport)
         self.services = self._make_services(host.budget_bytes)
         self.sessions = self.services.for_sessions()
+        self._group_sources = GroupSourceWatch(
+            reactor=self.engine.reactor,
+            rpc=self.rpc,
+            own=self.sessions.authentications.group_sources(),
+            brokers=lambda: self._image().brokers,
+        )
         indexes = Indexes(files=manager.files, reactor=reactor, reserve_bytes=manager.disk.minimum)
         self.delay_partitions = DelayPartitions(
             reactor=reactor, indexes=indexes, targets=self.services.deliveries
@@ -467,6 +474,7 @@ class Broker:
         self._isr.start()
         self._links.start()
         self._clocks.start()
+        self._group_sources.start()
         self.watchdog.start()
         self._check_stranded_later()
 
@@ -551,6 +559,7 @@ class Broker:
             *of_request_memory(node, self.memory_wait_us(self.engine.reactor.now_us())),
             *of_certificates(node, self.certificates(), now_s),
             *self._clocks.warnings(),
+            *self._group_sources.warnings(),
             *of_addresses(node, self.peers.outdated()),
             *of_share_groups(
                 *(node, self.metadata.image, self.services.share_leader),

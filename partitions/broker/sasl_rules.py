@@ -16,14 +16,16 @@ from metadata.settings.authentication import (
     kerberos_login,
     plain_passwords,
 )
+from metadata.settings.authentication.java_regex import JavaPattern
 from partitions.security.sasl.authentication import EnabledMechanism, SaslRules
 from partitions.security.sasl.exchange import Authenticated
 from partitions.security.sasl.gssapi import GssapiExchange
 from partitions.security.sasl.ldap import LdapExchange, LdapUsers
-from partitions.security.sasl.ldap_entries import Check, LdapDirectory, LdapSearch, by_dn, by_search
+from partitions.security.sasl.ldap_entries import LdapSearch, by_dn, by_search, group_search
 from partitions.security.sasl.oauthbearer import OauthBearerExchange
 from partitions.security.sasl.plain import PlainExchange
 from partitions.security.sasl.scram import ScramExchange
+from partitions.security.sasl.user_groups import GroupsClaim
 from raftlog.errors import Misconfigured
 from raftlog.seams import Reactor
 
@@ -102,15 +104,17 @@ def _ldap(settings: BrokerSettings, listener: str, reactor: Reactor) -> EnabledM
 
     server = LdapServer(value("url"), value("ca.location"), start_tls=value("starttls"))
     key = reactor.random.randbytes(KEY_BYTES)
-    users = LdapUsers(_ldap_check(server, value), reactor.now_us, key)
-    return EnabledMechanism(lambda: LdapExchange(users))
-
-
-def _ldap_check(server: LdapDirectory, value: Callable[[str], Any]) -> Check:
-    if value("dn") is not None:
-        return by_dn(server, value("dn"))
     names = ("user.search.base", "user.search.filter", "bind.dn", "bind.password")
-    return by_search(server, LdapSearch(*map(value, names)))
+    search = LdapSearch(*map(value, names))
+    check = by_search(server, search) if value("dn") is None else by_dn(server, value("dn"))
+    attribute, pattern = value("user.memberof.attribute"), value("user.memberof.attribute.pattern")
+    groups_of, source = None, ""
+    if attribute is not None:
+        groups_of = group_search(server, search, attribute, pattern and JavaPattern(pattern))
+        source = f"the LDAP attribute {attribute.lower()}"
+        source += f" with the pattern {pattern}" if pattern else ""
+    users = LdapUsers(check, reactor.now_us, key, groups_of)
+    return EnabledMechanism(lambda: LdapExchange(users), group_source=source)
 
 
 def _gssapi(settings: BrokerSettings, listener: str) -> EnabledMechanism:
@@ -146,6 +150,12 @@ def _oauthbearer(settings: BrokerSettings, listener: str, reactor: Reactor) -> E
     keys = IssuerKeys(
         value("jwks.endpoint.url"), *[value(f"jwks.endpoint.{name}") for name in times]
     )
+    path, delimiter = value("groups.claim.name"), value("groups.claim.delimiter")
+    claim, source = None, ""
+    if path is not None:
+        claim = GroupsClaim(path, {"space": " ", "none": None}.get(delimiter, delimiter))
+        source = f"the claim {path}"
+        source += f" with the delimiter {delimiter}" if delimiter != "," else ""
     rules = TokenRules(
         issuer=value("expected.issuer") or None,
         audiences=value("expected.audience"),
@@ -153,9 +163,10 @@ def _oauthbearer(settings: BrokerSettings, listener: str, reactor: Reactor) -> E
         skew_s=value("clock.skew.seconds"),
         user_claim=value("sub.claim.name"),
         scope_claim=value("scope.claim.name"),
+        groups_claim=claim,
     )
 
     def check(token: bytes) -> Authenticated:
         return check_token(token, keys, rules, reactor.wall_ms())
 
-    return EnabledMechanism(lambda: OauthBearerExchange(check), keys=keys)
+    return EnabledMechanism(lambda: OauthBearerExchange(check), keys=keys, group_source=source)

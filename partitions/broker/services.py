@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import TypedDict
 
-from metadata.cluster.acls import Acl
+from metadata.cluster.feature_levels import GROUP_PRINCIPALS
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.records import BrokerRegistered, ConfigResource, ConfigResourceType
@@ -374,7 +374,7 @@ class BrokerServices:
         `budget_bytes` limits the memory for unsent responses, and separately that for waiting Fetch
         requests."""
         self.settings = settings = ApiSettings(live)
-        authorizer = _authorizer(live, lambda: image().acls)
+        authorizer = _authorizer(live, image)
         self.access = access = Access(authorizer, AuditLog(reactor), boundary_of(reactor))
         self.coordinators = coordinators
         self._own_share_rules = OwnSettings(live, image, share_rules)
@@ -560,8 +560,13 @@ def _share_leader(
     return leader
 
 
-def _authorizer(settings: LiveSettings, acls: Callable[[], Mapping[Acl, bool]]) -> Authorizer:
+def _authorizer(settings: LiveSettings, image: Callable[[], MetadataImage]) -> Authorizer:
     if not settings.text("authorizer.class.name"):
         return AllowAll()
     everyone = settings.switch("allow.everyone.if.no.acl.found")
-    return AclAuthorizer(acls, settings.items("super.users"), everyone)
+    return AclAuthorizer(
+        lambda: image().acls,
+        settings.items("super.users"),
+        everyone,
+        lambda: image().feature_level >= GROUP_PRINCIPALS,
+    )

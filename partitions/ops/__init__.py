@@ -16,7 +16,7 @@ timeouts are in `partitions.server.host.admin`; everything here is synchronous.
 - `high_watermarks` fetches offsets from other brokers before a scrape, for the lag of groups.
 - `health` decides whether the broker is ready. `warnings` describes what is wrong although the
   broker works, and `outages` which requests it would reject now.
-- `clocks` compares the clocks of the brokers.
+- `clocks` compares the clocks of the brokers, and `group_sources` where they find users' groups.
 - `http` parses HTTP, and `endpoints` answers each path, with `membership` for `/cluster` and
   `stopping` for `/can-stop`.
 

@@ -5,6 +5,8 @@ An ACL allows or denies an operation on resources, for a principal and a host. I
 address, a range of addresses, or `*`. A request is decided as follows:
 
 - Super users may do everything.
+- An ACL applies to a user, to everybody (`User:*`), or to the members of a group (`Group:NAME`).
+  Groups have no wildcard and no nesting. They count from the feature level GROUP_PRINCIPALS on.
 - A matching ACL that denies wins, whatever others allow.
 - Allowing READ, WRITE, DELETE or ALTER also allows DESCRIBE, and allowing ALTER_CONFIGS also allows
   DESCRIBE_CONFIGS. Denying an operation denies only that operation.
@@ -24,6 +26,7 @@ from metadata.cluster.acls import WILDCARD, Acl, AclPermission, Network, Pattern
 from partitions.security.authorizer import Caller, Operation, Principal, Resource, ResourceKind
 
 EVERYBODY: Final = "User:*"
+GROUP_PREFIX: Final = "Group:"
 DECISIONS_MAX: Final = 20_000
 """The cache of authorization results is cleared when it exceeds this many entries, because clients
 choose the resource names in it and could make it grow without bound."""
@@ -49,11 +52,13 @@ ALLOWED_BY: Final[Mapping[Operation, frozenset[int]]] = {
 
 
 class AclClient(NamedTuple):
-    """What ACLs can tell about a client: its principal, and the ACL hosts that match it."""
+    """What ACLs can tell about a client: its principal and groups, and the hosts that match it."""
 
     principal: str
     hosts: frozenset[str]
     """The addresses, ranges or `*` that match the client's address, spelled as in the ACLs."""
+    groups: frozenset[str]
+    """All groups, also those that no ACL names: a queued response may be built after a new ACL."""
 
 
 class _Pattern(NamedTuple):
@@ -79,9 +84,11 @@ _Entries = Mapping[str, Sequence[_Entry]]
 class AclIndex:
     """ACLs by resource pattern and then by principal, so that a decision does not scan them all."""
 
-    __slots__ = ("_by_pattern", "_hosts", "_lengths")
+    __slots__ = ("_by_pattern", "_hosts", "_lengths", "has_groups")
 
-    def __init__(self, acls: Iterable[Acl] = ()) -> None:
+    def __init__(self, acls: Iterable[Acl] = (), *, has_groups: bool = True) -> None:
+        """Without `has_groups`, the ACLs of groups match nobody, as in earlier releases."""
+        self.has_groups = has_groups
         self._by_pattern: dict[_Pattern, dict[str, list[_Entry]]] = {}
         hosts: set[str] = set()
         lengths: dict[int, set[int]] = {}
@@ -90,7 +97,8 @@ class AclIndex:
             if "%" in host and permission == AclPermission.ALLOW:
                 continue  # the zones of clients are not known: ACLs that deny apply in all zones
             hosts.add(host)
-            by_principal.setdefault(principal, []).append(_Entry(host, operation, permission))
+            if has_groups or not principal.startswith(GROUP_PREFIX):
+                by_principal.setdefault(principal, []).append(_Entry(host, operation, permission))
             if pattern_type == PatternType.PREFIXED:
                 lengths.setdefault(kind, set()).add(len(name))
         self._hosts = _Hosts(hosts)
@@ -100,7 +108,7 @@ class AclIndex:
 
     def client(self, principal: Principal, address: str) -> AclClient:
         """Describe a client by its principal, and by the ACL hosts that match its IP address."""
-        return AclClient(str(principal), self._hosts.including(address))
+        return AclClient(str(principal), self._hosts.including(address), principal.groups)
 
     def decide(self, client: AclClient, operation: Operation, resource: Resource) -> bool | None:
         """Return whether the ACLs allow the operation, or None if the resource has no ACL for any
@@ -146,7 +154,7 @@ def _verdict(entries: _Entries, client: AclClient, operation: Operation) -> bool
     """Return False if one of these ACLs denies the client the operation, True if one allows it, and
     otherwise None."""
     allowed = None
-    for principal in (client.principal, EVERYBODY):
+    for principal in (client.principal, EVERYBODY, *_groups_in(entries, client.groups)):
         for host, named, permission in entries.get(principal, ()):
             if host not in client.hosts:
                 continue
@@ -155,6 +163,15 @@ def _verdict(entries: _Entries, client: AclClient, operation: Operation) -> bool
             elif named in (Operation.ALL, operation):
                 return False
     return allowed
+
+
+def _groups_in(entries: _Entries, groups: frozenset[str]) -> list[str]:
+    """Return the principals to look up for these groups. Either side may have thousands, so this
+    goes through the smaller one."""
+    if len(groups) <= len(entries):
+        return [GROUP_PREFIX + name for name in groups]
+    named = [principal for principal in entries if principal.startswith(GROUP_PREFIX)]
+    return [principal for principal in named if principal.removeprefix(GROUP_PREFIX) in groups]
 
 
 class _Hosts:
@@ -183,6 +200,8 @@ class _Connection(NamedTuple):
     principal: Principal
     decisions: dict[Hashable, bool]
     client: AclClient
+    awaits_level: bool
+    """Whether it has groups that do not count yet. Only then does each request check the level."""
 
 
 class AclAuthorizer:
@@ -194,6 +213,7 @@ class AclAuthorizer:
         "_connections",
         "_decisions",
         "_everyone",
+        "_has_groups",
         "_index",
         "_indexed",
         "_remembered",
@@ -205,10 +225,13 @@ class AclAuthorizer:
         acls: Callable[[], Mapping[Acl, bool]],
         super_users: Iterable[str] = (),
         allow_everyone: bool = False,
+        has_groups: Callable[[], bool] = lambda: True,
     ) -> None:
         """`acls` returns the current ACLs, and must return a new object when they have changed.
-        `allow_everyone` is the setting allow.everyone.if.no.acl.found."""
+        `allow_everyone` is the setting allow.everyone.if.no.acl.found. `has_groups` returns
+        whether the cluster has the feature level from which on the ACLs of groups apply."""
         self._acls = acls
+        self._has_groups = has_groups
         self._super_users = frozenset(super_users)
         self._everyone = allow_everyone
         self._connections: dict[str, _Connection] = {}
@@ -225,7 +248,12 @@ class AclAuthorizer:
         until the ACLs change."""
         # The path of every request: the known connection is looked up here, without a call.
         known = self._connections.get(caller.peer)
-        if known is None or known[0] is not caller.principal or self._acls() is not self._indexed:
+        if (
+            known is None
+            or known[0] is not caller.principal
+            or known[3]
+            or self._acls() is not self._indexed
+        ):
             known = self._connect(caller)
         decisions = known[1]
         decision = decisions.get((operation, resource))
@@ -243,7 +271,7 @@ class AclAuthorizer:
         not."""
         if self.authorize(caller, operation, Resource(kind, "")):
             return True  # a super user, or everyone is allowed
-        _, decisions, client = self._connect(caller)
+        _, decisions, client, _ = self._connect(caller)
         decision = decisions.get((operation, kind))
         if decision is None:
             decision = self._index.allows_any(client, operation, kind)
@@ -252,23 +280,23 @@ class AclAuthorizer:
         return decision
 
     def scope(self, caller: Caller) -> Hashable:
-        """Return a value that is equal for callers with the same principal and the same matching
-        ACL hosts."""
+        """Return a value that is equal for callers with the same principal, groups and matching ACL
+        hosts."""
         return self._connect(caller).client
 
     def _connect(self, caller: Caller) -> _Connection:
-        """Return the cache entry of the caller's connection. If the ACLs have changed, first
-        rebuild the index and clear the cache."""
-        acls = self._acls()
-        if acls is not self._indexed:
-            self._indexed, self._index = acls, AclIndex(acls)
+        """Return the cache entry of the caller's connection. If the ACLs have changed, or groups
+        have begun to count, first rebuild the index and clear the cache."""
+        acls, has_groups = self._acls(), self._has_groups()
+        if acls is not self._indexed or has_groups != self._index.has_groups:
+            self._indexed, self._index = acls, AclIndex(acls, has_groups=has_groups)
             self._forget()
         known = self._connections.get(caller.peer)
         if known is None or known.principal is not caller.principal:
             client = self._index.client(caller.principal, caller.peer.rpartition(":")[0])
             decisions = self._decisions.setdefault(client, {})
             known = self._connections[caller.peer] = _Connection(
-                caller.principal, decisions, client
+                caller.principal, decisions, client, bool(client.groups) and not has_groups
             )
             self._count()
         return known

@@ -20,6 +20,7 @@ from typing import Final
 
 import structlog
 
+from metadata.input.partition_names import shortened
 from partitions.security.authorizer import Caller, Operation, Resource
 from partitions.wire import ApiKey
 from raftlog.logs import LineLimit
@@ -37,6 +38,8 @@ SUCCESSES: Final = ("NONE", "STARTED")
 """Administrative requests with these outcomes are logged without a rate limit."""
 RESOURCES_MAX: Final = 100
 """One line of the audit log names at most this many resources. Further ones go to another line."""
+GROUPS_MAX: Final = 20
+"""One line names at most this many of the user's groups, and counts the others."""
 CHARACTERS_MAX: Final = 255
 """Names are truncated to this length in the audit log, because clients choose them."""
 
@@ -104,13 +107,16 @@ def shown(name: str) -> str:
 
 
 def _who(caller: Caller) -> dict[str, str]:
-    return {
+    who = {
         "logger": NAME,
         "principal": shown(str(caller.principal)),
         "peer": caller.peer,
         "listener": caller.listener,
         "api": ApiKey(caller.api_key).name,
     }
+    if groups := caller.principal.groups:
+        who["groups"] = shortened([shown(each) for each in sorted(groups)], 0, "group", GROUPS_MAX)
+    return who
 
 
 def _sum_up(event: str, left_out: Counter[str]) -> None:

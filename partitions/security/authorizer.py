@@ -16,6 +16,8 @@ class Principal(NamedTuple):
 
     kind: str
     name: str
+    groups: frozenset[str] = frozenset()
+    """The names of the user's groups, as of the connection's last authentication."""
 
     def __str__(self) -> str:
         return f"{self.kind}:{self.name}"

@@ -89,6 +89,22 @@ class LdapServer:
     def search(self, search: LdapSearch, user: str) -> list[str]:
         """Return the DNs of at most two LDAP entries that match the user. If only one matches, but
         the name in it is spelled differently (such as `josé` for `jose`), return none."""
+        entries = self._entries(search, user, [n for n, _ in _COMPARISON.findall(search.filter)])
+        if len(entries) == 1 and not is_spelled_so(
+            search.filter, user, entries[0]["raw_attributes"]
+        ):
+            return []
+        return [entry["dn"] for entry in entries]
+
+    def values(self, search: LdapSearch, user: str, attribute: str) -> list[list[bytes]]:
+        """Return the attribute's values in each of at most two LDAP entries that match the user.
+        The server may return them under another name of the attribute."""
+        return [
+            [value for values in entry["raw_attributes"].values() for value in values or ()]
+            for entry in self._entries(search, user, [attribute])
+        ]
+
+    def _entries(self, search: LdapSearch, user: str, attributes: list[str]) -> list[Any]:
         wanted = filter_for(search.filter, user)
         password = None if search.password is None else search.password.encode()
         with self._connection(search.account, password) as connection:
@@ -96,18 +112,13 @@ class LdapServer:
             connection.search(
                 search.base,
                 wanted,
-                attributes=[name for name, _ in _COMPARISON.findall(search.filter)],
+                attributes=attributes,
                 size_limit=ENTRIES_MAX,
                 time_limit=STEP_S,
             )
             self._expect(connection, "search for users", _ACCEPTED, _MORE)
             # The others refer to other servers.
-            entries = [found for found in connection.response if found["type"] == _ENTRY]
-        if len(entries) == 1 and not is_spelled_so(
-            search.filter, user, entries[0]["raw_attributes"]
-        ):
-            return []
-        return [entry["dn"] for entry in entries]
+            return [found for found in connection.response if found["type"] == _ENTRY]
 
     def _expect(self, connection: Any, purpose: str, *codes: int) -> None:
         if connection.result["result"] not in codes:

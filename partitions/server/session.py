@@ -433,6 +433,7 @@ class KafkaSession:
         self.principal = principal
         self._bare = False
         self._apis, self._limits = BY_KEY, self._all_limits
+        self._meter.groups = principal.groups
         self._meter.renew(principal.name, self._meter.client_id)
 
     def end(self, reason: str, *, quietly: bool = False) -> None:

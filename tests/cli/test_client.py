@@ -9,6 +9,7 @@ import pytest
 
 from cli.commands import client as command
 from cli.exits import ExitCode
+from partitions.api.framework.client_traffic import ConnectionMeter
 from partitions.client import Client, ClientError, TopicPartition, records, topics
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import Record, build_batch
@@ -95,6 +96,19 @@ def test_the_writers_of_a_topic_come_before_its_readers():
 
     rows = [row("slow", "reads", 5), row("victim", "reads", 192), row("flood", "writes", 191)]
     assert [x["client_id"] for x in clients.of_topic(rows, "t")] == ["flood", "victim", "slow"]
+
+
+def test_groups_have_a_column_if_there_are_any_and_are_complete_for_one_user(quorate, busy):
+    assert "GROUPS" not in quorate("client", "list").out
+    traffic = busy.brokers[1].broker.sessions.client_traffic
+    for groups in "gfedcba", "a":
+        meter = ConnectionMeter(traffic, "10.0.0.9")
+        meter.groups = frozenset(groups)
+        meter.renew("alice", "app")
+    rows = json.loads(quorate("client", "list", "--user", "alice", "-o", "json").out)
+    assert sorted(row["groups"] for row in rows) == [["a"], list("abcdefg")]
+    assert "a, b, c, d, e and 2 more" in quorate("client", "list").out
+    assert "a, b, c, d, e, f, g" in quorate("client", "list", "--user", "alice").out
 
 
 def test_a_client_id_stays_text(quorate, simulated, monkeypatch):

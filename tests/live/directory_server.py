@@ -28,9 +28,13 @@ TLSCACertificateFile {root}/ca.pem
 TLSCertificateFile {root}/server.pem
 TLSCertificateKeyFile {root}/server.pem
 allow bind_anon_cred
+moduleload memberof
 database ldif
 suffix "dc=example,dc=org"
 directory {root}/data
+rootdn "cn=admin,dc=example,dc=org"
+rootpw owner
+overlay memberof
 access to * by dn.exact="cn=broker,dc=example,dc=org" read by anonymous auth
 """
 ENTRIES: Final = """\

@@ -93,6 +93,11 @@ class JavaPattern:
         """Return whether the pattern matches the whole text."""
         return _limited(self._compiled.fullmatch, text, 0) is not None
 
+    def first_group(self, text: str) -> str | None:
+        """Return what the first group captures, or None unless the whole text matches."""
+        found = _limited(self._compiled.fullmatch, text, 0)
+        return None if found is None else found[1] or ""
+
     def replacement(self, text: str, *, strict: bool) -> Replacement:
         """Parse a Java replacement string with `$1`, `${name}` and backslash escapes.
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from metadata.settings.authentication.jaas import kerberos_login, plain_passwords
+from metadata.settings.authentication.java_regex import JavaPattern
 from metadata.settings.authentication.kerberos_names import NameRules
 from metadata.settings.security import listener_name, listener_value
 
@@ -66,8 +67,11 @@ def _kerberos(values: Mapping[str, Any], listener: str) -> Iterator[str]:
 
 
 def _ldap(values: Mapping[str, Any], listener: str) -> Iterator[str]:
+    def value(name: str) -> Any:
+        return listener_value(values, listener, f"sasl.plain.ldap.{name}", "PLAIN")
+
     def is_set(name: str) -> bool:
-        return listener_value(values, listener, f"sasl.plain.ldap.{name}", "PLAIN") is not None
+        return value(name) is not None
 
     if is_set("dn") == is_set("user.search.base"):
         yield (
@@ -79,6 +83,19 @@ def _ldap(values: Mapping[str, Any], listener: str) -> Iterator[str]:
             "sasl.plain.ldap.bind.dn and sasl.plain.ldap.bind.password: set both, or neither to "
             "search anonymously"
         )
+    if is_set("user.memberof.attribute") and not is_set("user.search.base"):
+        yield (
+            "sasl.plain.ldap.user.memberof.attribute: groups are read by a search, so set "
+            "sasl.plain.ldap.user.search.base instead of sasl.plain.ldap.dn"
+        )
+    pattern = "user.memberof.attribute.pattern"
+    if is_set(pattern):
+        if not is_set("user.memberof.attribute"):
+            yield f"sasl.plain.ldap.{pattern} needs sasl.plain.ldap.user.memberof.attribute"
+        try:
+            JavaPattern(value(pattern)).replacement("$1", strict=True)
+        except ValueError as error:
+            yield f"sasl.plain.ldap.{pattern}: {error}"
 
 
 def _plain(listener: str, text: str | None) -> Iterator[str]:

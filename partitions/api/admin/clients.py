@@ -69,5 +69,6 @@ def _rows(services: AdminServices, shown: TopicFilter) -> Rows[schema.ListedClie
             errors=usage.errors,
             last_error=usage.last_error,
             last_error_age_ms=age_us // 1000,
+            groups=sorted(key.groups),
         )
-        yield from repeat(None, len(usage.written) + len(usage.read))
+        yield from repeat(None, len(usage.written) + len(usage.read) + len(key.groups))

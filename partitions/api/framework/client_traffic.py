@@ -40,6 +40,8 @@ class ClientKey(NamedTuple):
     """Empty for a connection that has sent no request, or still has to authenticate."""
     client_id: str | None
     host: str | None
+    groups: frozenset[str] = frozenset()
+    """The user's groups. Connections that have authenticated with different ones are kept apart."""
 
 
 class Period:
@@ -55,8 +57,8 @@ class Period:
         """Return the counters of a client, or those of the sum to which it belongs."""
         clients = self.clients
         if key not in clients:
-            of_host = ClientKey(key.user, None, key.host)
-            of_user = ClientKey(key.user, None, None)
+            of_host = ClientKey(key.user, None, key.host, key.groups)
+            of_user = ClientKey(key.user, None, None, key.groups)
             ids = self._ids.get(of_host, 0)
             if len(clients) < CLIENTS_MAX and ids < IDS_PER_HOST_MAX:
                 self._ids[of_host] = ids + 1
@@ -188,13 +190,14 @@ class ConnectionMeter:
     client's. Otherwise every client that uses SASL would also be listed without its user.
     """
 
-    __slots__ = ("_host", "_software", "_traffic", "client_id", "usage", "user")
+    __slots__ = ("_host", "_software", "_traffic", "client_id", "groups", "usage", "user")
 
     def __init__(self, traffic: ClientTraffic, host: str) -> None:
         self._traffic = traffic
         self._host = host
         self._software = ("", "")
         self.user: str | None = None
+        self.groups: frozenset[str] = frozenset()
         self.client_id: str | None = None
         self.usage = ClientUsage(ClientKey("", "", host))
         """The counters of the last request. They serve the next one too, if it has the same
@@ -208,7 +211,7 @@ class ConnectionMeter:
         is_first = self.user is None
         self.user = self.user if user is None else user
         name = (client_id or "")[:NAME_CHARACTERS_MAX]
-        key = ClientKey(self.user or "", name, self._host)
+        key = ClientKey(self.user or "", name, self._host, self.groups)
         if self.user is None:
             former.key = key
             return former

@@ -4,7 +4,7 @@
   authenticated user.
 - `scram`, `plain`, `oauthbearer` and `gssapi` are the mechanisms. `ldap` checks PLAIN passwords
   against an LDAP server, on which `ldap_entries` finds the users. `json_web_tokens` validates the
-  tokens of OAUTHBEARER.
+  tokens of OAUTHBEARER. `user_groups` reads a user's groups from a token or an LDAP entry.
 - `authentication` is the state of one connection, which chooses a mechanism and may
   re-authenticate.
 - `authentications` has all connections of a broker, and handles timeouts, deleted users and expired

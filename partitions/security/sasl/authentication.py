@@ -2,6 +2,7 @@
 re-authenticate.
 
 A connection keeps its user and mechanism (KIP-368). To change either, a client must connect again.
+The user's groups are replaced at each authentication.
 """
 
 from __future__ import annotations
@@ -35,6 +36,8 @@ class EnabledMechanism(NamedTuple):
     expiring credentials limit a session."""
     keys: IssuerKeys | None = None
     """The token issuer's public keys for OAUTHBEARER; None for other mechanisms."""
+    group_source: str = ""
+    """Where the groups of users come from, in words that brokers compare; empty if from nowhere."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,13 +82,14 @@ class Authentication:
     After SaslFailed the caller must close the connection.
     """
 
-    __slots__ = ("_current", "_exchange", "is_valid", "mechanism", "rules", "user")
+    __slots__ = ("_current", "_exchange", "groups", "is_valid", "mechanism", "rules", "user")
 
     def __init__(self, rules: SaslRules) -> None:
         self.rules = rules
         self.mechanism = ""
         self.user: str | None = None
         """None until the first authentication has succeeded."""
+        self.groups: frozenset[str] = frozenset()
         self.is_valid: Callable[[], bool] = always
         """Returns whether the credentials that the client used are still valid."""
         self._exchange: Exchange | None = None
@@ -137,7 +141,7 @@ class Authentication:
         if not result.is_valid():
             raise SaslFailed("the user's credentials have just changed", result.user)
         self._exchange = None
-        self.user, self.is_valid = result.user, result.is_valid
+        self.user, self.groups, self.is_valid = result.user, result.groups, result.is_valid
         return SaslStep(result.answer, done=True, lifetime_ms=self._lifetime_ms(result, wall_ms))
 
     def _lifetime_ms(self, accepted: Authenticated, wall_ms: int) -> int | None:

@@ -105,6 +105,13 @@ class Authentications:
         mechanisms = [m for rules in self._listeners.values() for m in rules.mechanisms.values()]
         return [mechanism.keys for mechanism in mechanisms if mechanism.keys is not None]
 
+    def group_sources(self) -> dict[str, dict[str, str]]:
+        """Return the `group_source` of each mechanism, by listener."""
+        return {
+            listener: {name: each.group_source for name, each in rules.mechanisms.items()}
+            for listener, rules in self._listeners.items()
+        }
+
     def begin(self, connection: SaslConnection) -> SaslRules | None:
         """Register a new connection and start its timeout for authenticating. Return its listener's
         SASL rules, or None if the listener does not use SASL."""
@@ -169,8 +176,9 @@ class Authentications:
 
     def _advance(self, opened: OpenAuthentication, step: SaslStep) -> SaslStep:
         if step.done:
-            assert opened.authentication.user is not None
-            opened.connection.authenticated(Principal("User", opened.authentication.user))
+            user, groups = opened.authentication.user, opened.authentication.groups
+            assert user is not None
+            opened.connection.authenticated(Principal("User", user, groups))
             if step.lifetime_ms is None:
                 self._clear_timeout(opened)
             else:

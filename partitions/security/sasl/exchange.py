@@ -51,6 +51,8 @@ class Authenticated(NamedTuple):
     expire."""
     is_valid: Callable[[], bool] = always
     """Returns whether the credentials that the client used would still be accepted."""
+    groups: frozenset[str] = frozenset()
+    """The user's groups, if the mechanism has a source for them."""
 
 
 class BlockingCheck(NamedTuple):

@@ -17,6 +17,7 @@ from joserfc.jwk import ECKey, OKPKey, RSAKey
 from joserfc.jws import JWSRegistry
 
 from partitions.security.sasl.exchange import Authenticated, KeyAwaited, NotReady, SaslFailed
+from partitions.security.sasl.user_groups import GroupsClaim
 
 _SIGNS_WITH: Final = {
     "RSA": ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512"),
@@ -59,6 +60,7 @@ class TokenRules(NamedTuple):
     skew_s: int = 30
     user_claim: str = "sub"
     scope_claim: str = "scope"
+    groups_claim: GroupsClaim | None = None
 
 
 class IssuerKeys:
@@ -162,8 +164,8 @@ def _signed_claims(token: bytes, keys: IssuerKeys) -> dict[str, Any]:
 
 
 def check_token(token: bytes, keys: IssuerKeys, rules: TokenRules, wall_ms: int) -> Authenticated:
-    """Validate a token, and return its user and expiry. Raise SaslFailed if it is invalid, and
-    NotReady if no keys are fetched yet."""
+    """Validate a token, and return its user, groups and expiry. Raise SaslFailed if it is invalid,
+    and NotReady if no keys are fetched yet."""
     if len(token) > TOKEN_BYTES_MAX:
         raise SaslFailed(f"a token of {len(token)} bytes exceeds the limit of {TOKEN_BYTES_MAX}")
     try:
@@ -180,7 +182,8 @@ def check_token(token: bytes, keys: IssuerKeys, rules: TokenRules, wall_ms: int)
     missing = rules.scopes - _scopes(claims.get(rules.scope_claim))
     if missing:
         raise SaslFailed(f"the token lacks the scope {min(missing)}", user)
-    return Authenticated(user, expires_ms=expires_ms)
+    groups = frozenset() if rules.groups_claim is None else rules.groups_claim.read(claims, user)
+    return Authenticated(user, expires_ms=expires_ms, groups=groups)
 
 
 def _claims(rules: TokenRules, wall_ms: int) -> jwt.JWTClaimsRegistry:

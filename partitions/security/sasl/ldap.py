@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import Final
 
 from partitions.security.sasl.exchange import WRONG, Authenticated, BlockingCheck, SaslFailed
-from partitions.security.sasl.ldap_entries import Check, spelling
+from partitions.security.sasl.ldap_entries import Check, GroupSearch, spelling
 from partitions.security.sasl.plain import user_and_password
 
 REMEMBERED_US: Final = 30_000_000
@@ -25,18 +25,26 @@ REMEMBERED_MAX: Final = 10_000
 class LdapUsers:
     """Checks passwords against one LDAP server, and briefly caches the accepted ones."""
 
-    def __init__(self, is_right: Check, now_us: Callable[[], int], key: bytes) -> None:
-        """`key` is a random secret, with which the cached passwords are hashed."""
+    def __init__(
+        self,
+        is_right: Check,
+        now_us: Callable[[], int],
+        key: bytes,
+        groups_of: GroupSearch | None = None,
+    ) -> None:
+        """`key` is a random secret, with which the cached passwords are hashed. Groups are never
+        cached, so that a user who has left one loses its rights at the next authentication."""
         self._is_right = is_right
+        self._groups_of = groups_of
         self._now_us = now_us
         self._key = key
         self._accepted: OrderedDict[bytes, int] = OrderedDict()
         """When each cache entry expires, by the keyed hash of user and password."""
 
     def check(self, name: str, password: bytes) -> Authenticated | BlockingCheck:
-        """Accept the user at once if the LDAP server has recently accepted this password. Otherwise
-        return a job that asks the server, which the caller must run in a thread. Raise SaslFailed
-        for a name or password that can never be valid."""
+        """Accept the user at once if the LDAP server has recently accepted this password, and no
+        groups are needed. Otherwise return a job that asks the server, which the caller must run in
+        a thread. Raise SaslFailed for a name or password that can never be valid."""
         user = spelling(name)
         if not user.isprintable() or "" in user.split(" "):
             raise SaslFailed("the name has characters that are not supported with LDAP", name)
@@ -45,9 +53,11 @@ class LdapUsers:
         if password.decode(errors="ignore").encode() != password:
             raise SaslFailed("the password is not UTF-8", user)
         secret = hashlib.blake2b(user.encode() + b"\0" + password, key=self._key).digest()
-        if self._accepted.get(secret, 0) > self._now_us():
+        if self._accepted.get(secret, 0) <= self._now_us():
+            return BlockingCheck(lambda: self._ask(user, password, secret))
+        if self._groups_of is None:
             return Authenticated(user)
-        return BlockingCheck(lambda: self._ask(user, password, secret))
+        return BlockingCheck(lambda: self._with_groups(user))
 
     def _ask(self, user: str, password: bytes, secret: bytes) -> Authenticated:
         """Check the password with the LDAP server, and cache it if it is accepted. This blocks, and
@@ -58,7 +68,12 @@ class LdapUsers:
         self._accepted[secret] = self._now_us() + REMEMBERED_US
         if len(self._accepted) > REMEMBERED_MAX:
             self._accepted.popitem(last=False)
-        return Authenticated(user)
+        return self._with_groups(user)
+
+    def _with_groups(self, user: str) -> Authenticated:
+        if self._groups_of is None:
+            return Authenticated(user)
+        return Authenticated(user, groups=self._groups_of(user))
 
 
 class LdapExchange:

@@ -1,14 +1,18 @@
 """Finds a user's entry on an LDAP server, by a DN template or a search, and binds as that entry to
-check the password."""
+check the password. The search also finds the user's groups."""
 
 from __future__ import annotations
 
 import re
 import unicodedata
 from collections.abc import Callable
-from typing import Final, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from partitions.security.sasl.exchange import UNKNOWN, SaslFailed
+from partitions.security.sasl.user_groups import of_ldap_values
+
+if TYPE_CHECKING:
+    from metadata.settings.authentication.java_regex import JavaPattern
 
 SEVERAL: Final = "the LDAP server has several entries for this user"
 _SPECIAL: Final = re.compile(r'[\\,+"<>;=#]')
@@ -18,6 +22,8 @@ as a DN, or as another way to name an Active Directory account, such as a domain
 Check = Callable[[str, bytes], bool]
 """Returns whether a user and a password match. It blocks, and raises SaslFailed for an unusable
 user, or NotReady if the server does not respond."""
+GroupSearch = Callable[[str], frozenset[str]]
+"""Returns a user's groups. It blocks and raises like a `Check`."""
 
 
 class LdapSearch(NamedTuple):
@@ -39,6 +45,9 @@ class LdapDirectory(Protocol):
 
     def search(self, search: LdapSearch, user: str) -> list[str]:
         """Return the DNs of the entries that match the user, at most two."""
+
+    def values(self, search: LdapSearch, user: str, attribute: str) -> list[list[bytes]]:
+        """Return the attribute's values in each entry that matches the user, at most two."""
 
 
 def spelling(name: str) -> str:
@@ -79,3 +88,17 @@ def by_search(directory: LdapDirectory, search: LdapSearch) -> Check:
         raise SaslFailed(SEVERAL if found else UNKNOWN, user)
 
     return check
+
+
+def group_search(
+    directory: LdapDirectory, search: LdapSearch, attribute: str, pattern: JavaPattern | None
+) -> GroupSearch:
+    """Return a search for the groups that an attribute of the user's entry names."""
+
+    def groups_of(user: str) -> frozenset[str]:
+        found = directory.values(search, user, attribute)
+        if len(found) != 1:  # the entry has changed since its password was cached
+            raise SaslFailed(SEVERAL if found else UNKNOWN, user)
+        return of_ldap_values(found[0], pattern, user)
+
+    return groups_of

@@ -49,6 +49,8 @@ class ClientRow(TypedDict):
     """Those of its logins, writes and reads in the last minute, and denied permissions. None if
     no error is known, but one of its brokers is too old to count them."""
     last_error: str | None
+    groups: list[str]
+    """The user's groups. A client whose connections have different groups has several rows."""
 
 
 class ClientListing(NamedTuple):
@@ -58,7 +60,7 @@ class ClientListing(NamedTuple):
     missing: list[Failed]
 
 
-_Key = tuple[str | None, str | None, str | None]
+_Key = tuple[str | None, str | None, str | None, tuple[str, ...]]
 _Parts = dict[int, wire.list_clients.ListedClient]
 
 
@@ -74,7 +76,8 @@ async def collect(client: Client) -> ClientListing:
             missing.append(Failed(f"broker {node} at {addresses[node]}: {why}"))
         elif not isinstance(answer, ClientError):
             for each in answer.clients:
-                found.setdefault((each.user, each.client_id, each.host), {})[node] = each
+                key = each.user, each.client_id, each.host, tuple(each.groups)
+                found.setdefault(key, {})[node] = each
     if len(missing) == len(answers):
         reasons = "; ".join(each.reason for each in missing)
         raise common_type(missing)(f"no broker lists its clients: {reasons}")
@@ -105,6 +108,7 @@ def _row(key: _Key, parts: _Parts) -> ClientRow:
         "reads": _topics(rate for each in own for rate in each.reads),
         "errors": sum(each.errors for each in failed) if is_known else None,
         "last_error": code_name(failed[0].last_error) if failed else None,
+        "groups": list(key[3]),
     }
 
 

@@ -1,4 +1,4 @@
-# Written by `python -m docs.generators.wire_stubs`; do not edit. Versions 0-1.
+# Written by `python -m docs.generators.wire_stubs`; do not edit. Versions 0-2.
 from collections.abc import Sequence
 from partitions.wire.messages import Message, Records, Request, Response
 
@@ -25,9 +25,10 @@ class ListedClient(Message):
     throttled_ms: int = ...
     writes: Sequence[TopicRate] = ...
     reads: Sequence[TopicRate] = ...
-    errors: int = ...  # 1-1
-    last_error: int = ...  # 1-1
-    last_error_age_ms: int = ...  # 1-1
+    errors: int = ...  # 1-2
+    last_error: int = ...  # 1-2
+    last_error_age_ms: int = ...  # 1-2
+    groups: Sequence[str] = ...  # 2-2
 
 class TopicRate(Message):
     topic: str = ...

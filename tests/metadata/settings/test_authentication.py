@@ -26,6 +26,7 @@ PLAIN = {"sasl.enabled.mechanisms": "PLAIN"}
 LDAP = {**PLAIN, "sasl.plain.ldap.url": "ldaps://ldap.example:636"}
 BY_DN = {**LDAP, "sasl.plain.ldap.dn": "uid={},dc=example"}
 BY_SEARCH = {**LDAP, "sasl.plain.ldap.user.search.base": "dc=example"}
+MEMBER_OF = "sasl.plain.ldap.user.memberof.attribute"
 GSSAPI = {
     "sasl.enabled.mechanisms": "GSSAPI",
     "sasl.kerberos.service.name": "kafka",
@@ -66,6 +67,11 @@ def test_complete_settings(settings: dict[str, str]) -> None:
         ({**BY_SEARCH, "sasl.plain.ldap.bind.dn": "cn=broker"}, "set both, or neither"),
         ({**BY_SEARCH, "sasl.plain.ldap.bind.password": "secret"}, "set both, or neither"),
         ({**BY_SEARCH, "sasl.plain.ldap.bind.password": ""}, "sasl.plain.ldap.bind.password"),
+        ({**BY_DN, MEMBER_OF: "memberOf"}, "groups are read by a search"),
+        ({**BY_SEARCH, f"{MEMBER_OF}.pattern": "(.*)"}, f"needs {MEMBER_OF}"),
+        ({**BY_SEARCH, MEMBER_OF: "memberOf", f"{MEMBER_OF}.pattern": "cn=.*"}, "has no group"),
+        ({**OAUTH, "sasl.oauthbearer.groups.claim.name": "$.groups"}, "joined by dots"),
+        ({**OAUTH, "sasl.oauthbearer.groups.claim.delimiter": " "}, "space or none"),
         ({**LDAP, "sasl.plain.ldap.dn": "uid=alice"}, "with {} for the name"),
         ({**LDAP, "sasl.plain.ldap.url": "http://ldap.example"}, "ldaps://HOST"),
         (PLAIN, "listener.name.in.plain.sasl.jaas.config has no users"),

@@ -46,6 +46,7 @@ OURS = (
     "remote.log.reader.cache.",
     "remote.log.restore.",
     "remote.log.storage.",
+    "sasl.oauthbearer.groups.",
     "sasl.plain.ldap.",
     "share.redelivery.",
     "store.",

@@ -24,7 +24,8 @@ from partitions.security.acls import DECISIONS_MAX
 from tests.soak import first
 
 NAMES = ("a", "ab", "abc", "b", "*")
-USERS = ("alice", "bob", "*")
+PRINCIPALS = ("User:alice", "User:bob", "User:*", "Group:a", "Group:b", "Group:*")
+GROUPS = {"alice": frozenset("a"), "eve": frozenset("abc")}
 HOSTS = ("*", "10.0.0.1", "::1")
 
 
@@ -41,14 +42,20 @@ def caller(user: str = "alice", host: str = "10.0.0.1") -> Caller:
     return Caller(Principal("User", user), f"{host}:5000")
 
 
+def with_groups(client: Caller) -> Caller:
+    groups = GROUPS.get(client.principal.name, frozenset())
+    return client._replace(principal=client.principal._replace(groups=groups))
+
+
 def naive(acls: Iterable[Acl], client: Caller, operation: Operation, resource: Resource) -> bool:
     """Every ACL is looked at, in the words of Kafka's documentation."""
     host = client.peer.rpartition(":")[0]
+    groups = [f"Group:{name}" for name in client.principal.groups]
     said = {
         acl.permission
         for acl in acls
         if is_about(acl, resource)
-        and acl.principal in (str(client.principal), "User:*")
+        and acl.principal in (str(client.principal), "User:*", *groups)
         and acl.host in (host, "*")
         and operation in implied(acl)
     }
@@ -81,7 +88,7 @@ def random_acl(random: Random) -> Acl:
         random.choice((AclResourceType.TOPIC, AclResourceType.GROUP)),
         random.choice(NAMES),
         random.choice(tuple(PatternType)),
-        f"User:{random.choice(USERS)}",
+        random.choice(PRINCIPALS),
         random.choice(HOSTS),
         random.choice(tuple(Operation)),
         random.choice((AclPermission.ALLOW, AclPermission.ALLOW, AclPermission.DENY)),
@@ -95,6 +102,7 @@ def test_like_all_acls(seed: int) -> None:
     authorizer = AclAuthorizer(lambda: acls)
     for _ in range(100):
         client = caller(random.choice(("alice", "bob", "eve")), random.choice(("10.0.0.1", "::1")))
+        client = with_groups(client) if random.random() < 0.7 else client
         operation = random.choice(tuple(Operation))
         resource = random.choice((topic_resource, group_resource))(random.choice(NAMES[:4]) + "c")
         expected = naive(acls, client, operation, resource)
@@ -108,7 +116,7 @@ def test_any_topic_is_one_that_could_exist(seed: int) -> None:
     random = Random(seed)
     acls = dict.fromkeys([random_acl(random) for _ in range(random.randrange(6))], True)
     authorizer = AclAuthorizer(lambda: acls)
-    client = caller()
+    client = with_groups(caller())
     names = [*NAMES[:4], *[f"{name}-new" for name in NAMES[:4]], "new", "*-new"]
     some = any(naive(acls, client, Operation.WRITE, topic_resource(name)) for name in names)
     assert authorizer.authorize_any(client, Operation.WRITE, ResourceKind.TOPIC) == some

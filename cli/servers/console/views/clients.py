@@ -10,6 +10,7 @@ from cli.servers.console.views import forms
 from cli.servers.console.views.topics import partitions_of, summary
 from cli.servers.console.visit import Visit
 from metadata.cluster.acls import AclOperation
+from metadata.input.partition_names import shortened
 from metadata.input.text import printable
 from partitions.tools.admin import clients
 from partitions.tools.admin.clients import ClientRow
@@ -42,14 +43,16 @@ async def _listed(visit: Visit, topic: str | None) -> Data:
     found = await visit.shared(("clients",), partial(clients.collect, visit.client), CLIENTS_S)
     rows = found.rows if topic is None else clients.of_topic(found.rows, topic)
     page = visit.paged(forms.searched(visit, rows, _words))
-    shown = [
-        {**row, "names": {kind: printable(name) for kind, name in clients.names(row).items()}}
-        for row in page.rows
-    ]
+    shown = [{**row, "names": _names(row)} for row in page.rows]
     missing = [each.reason for each in found.missing]
     return {"clients": forms.with_rows(page, shown), "missing": missing}
 
 
+def _names(row: ClientRow) -> dict[str, str]:
+    names = {**clients.names(row), "groups": shortened(row["groups"], 0, "group")}
+    return {kind: printable(name) for kind, name in names.items()}
+
+
 def _words(row: ClientRow) -> str:
     topics = [each["topic"] for each in row["writes"] + row["reads"]]
-    return " ".join([*clients.names(row).values(), *topics])
+    return " ".join([*clients.names(row).values(), *topics, *row["groups"]])

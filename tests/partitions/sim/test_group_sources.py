@@ -1,0 +1,49 @@
+"""Health warns if brokers disagree on where the groups of users come from."""
+
+from __future__ import annotations
+
+from partitions.health_causes import HealthCause
+from partitions.ops.group_sources import ANSWER_US, LOOK_US, OPERATION, of_sources
+from partitions.testing import SimCluster
+from tests.metadata.settings.test_authentication import OAUTH
+
+
+def cluster_with(*claims):
+    cluster = SimCluster(1, len(claims), whole_trace=False)
+    for broker, claim in zip(cluster.brokers.values(), claims, strict=True):
+        broker.settings = {
+            **broker.settings,
+            **OAUTH,
+            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,IN:SASL_PLAINTEXT",
+            "listeners": "PLAINTEXT://127.0.0.1:9092,IN://127.0.0.1:9999",
+            **({"sasl.oauthbearer.groups.claim.name": claim} if claim else {}),
+        }
+    cluster.start()
+    cluster.run(cluster.all_alive())
+    return cluster
+
+
+def warned(cluster):
+    cluster.reactor.run_until(cluster.reactor.now_us() + LOOK_US + ANSWER_US)
+    found = [each for broker in cluster.running() for each in broker.broker.warnings()]
+    return {x.text.partition(": ")[2] for x in found if x.cause is HealthCause.GROUP_SOURCES}
+
+
+def test_brokers_that_disagree_are_named():
+    cluster = cluster_with("groups", "roles", None)
+    said = "the claim groups on broker 1; the claim roles on broker 2"
+    assert warned(cluster) == {f"{said}; no groups on broker 3"}
+
+
+def test_a_broker_of_an_earlier_release_reads_no_groups():
+    cluster = cluster_with("groups", "groups", "groups")
+    assert warned(cluster) == set()
+    del cluster.brokers[3].broker.rpc._handlers[OPERATION]
+    assert warned(cluster) == {"the claim groups on brokers 1, 2; no groups on broker 3"}
+    cluster.brokers[3].kill()
+    assert warned(cluster) == set()
+
+
+def test_listeners_may_differ_from_each_other():
+    both = {"IN": {"PLAIN": "the LDAP attribute memberof"}, "OUT": {"PLAIN": ""}}
+    assert list(of_sources({1: both, 2: both, 3: {"OUT": {"PLAIN": ""}}})) == []
