@@ -105,10 +105,23 @@ async def _ask(user: WebUser, topics: list[str], known: dict[str, tuple[int, flo
             include_topic_authorized_operations=True,
         )
         try:
-            response = await user.client.send(ANY, request, version=range(8, 14))
+            response = await _send(user, request)
         except trio.Cancelled:
             user.client.routes.rotate()  # next time, ask another one than the silent broker
             raise
         until_s = user.network.now_s() + KEPT_S
         for each in response.topics:
             known[each.name or ""] = (max(0, each.topic_authorized_operations), until_s)
+
+
+async def _send(
+    user: WebUser, request: wire.metadata.MetadataRequest
+) -> wire.metadata.MetadataResponse:
+    """Send the request, and once more if a check of the login has closed its connection."""
+    reconnects = user.reconnects
+    try:
+        return await user.client.send(ANY, request, version=range(8, 14))
+    except ClientError:
+        if user.reconnects == reconnects:
+            raise
+    return await user.client.send(ANY, request, version=range(8, 14))

@@ -54,6 +54,8 @@ class WebUser:
     checked_s: float = 0.0
     is_refused: bool = False
     """Set when the brokers no longer accept the credentials."""
+    reconnects: int = 0
+    """How often `client` was disconnected, so that the brokers read the user's groups again."""
 
 
 def network(target: Target, security: Security | None = None) -> Network:
@@ -163,6 +165,10 @@ class Logins:
             user.checked_s = now_s
             with suppress(ClientError):
                 user.is_refused = not await self._is_accepted(user, user.authenticator)
+                if user.authenticator.mechanism == "PLAIN":
+                    # A connection keeps the groups that LDAP named when it was opened.
+                    user.reconnects += 1
+                    user.client.close()
         if user.is_refused:
             user.client.close()
             raise LoginRefused("The brokers no longer accept this login.")

@@ -13,10 +13,12 @@ import pytest
 import trio
 
 from cli.servers.registry import app, permissions, serving
+from cli.servers.web.logins import CHECKED_S
 from partitions import wire
 from partitions.client import CONTROLLER
 from partitions.registry import changes, checks, formats
 from partitions.registry.records import SchemaValue
+from partitions.security.sasl.plain import PlainExchange
 from partitions.testing import SimCluster
 from tests.cli.servers.web.kit import PASSWORDS, SECURE, Reply, call, logins_of, started
 
@@ -256,12 +258,12 @@ async def test_slow_checks_stop_neither_reads_nor_other_changes(
             may_end.set()
 
 
-async def allow(rest: Rest, topic: str, operation: int) -> None:
+async def allow(rest: Rest, topic: str, operation: int, principal: str = "User:alice") -> None:
     acl = wire.create_acls.AclCreation(
         resource_type=2,
         resource_name=topic,
         resource_pattern_type=3,
-        principal="User:alice",
+        principal=principal,
         host="*",
         operation=operation,
         permission_type=3,
@@ -269,6 +271,21 @@ async def allow(rest: Rest, topic: str, operation: int) -> None:
     client = logins_of(rest.cluster).own()
     await client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[acl]))
     await client.network.sleep(permissions.KEPT_S + 1)
+
+
+@pytest.mark.parametrize("rest", [SECURE], indirect=True, ids=["secure"])
+async def test_a_user_who_has_left_a_group_loses_its_subjects(rest: Rest, monkeypatch) -> None:
+    groups, respond = {"payments"}, PlainExchange.respond
+    monkeypatch.setattr(
+        PlainExchange, "respond", lambda *given: respond(*given)._replace(groups=frozenset(groups))
+    )
+    admin, alice = (Rest(rest.api, rest.cluster, name) for name in ("admin", "alice"))
+    await admin.register("pay-value", record("f"))
+    await allow(rest, "pay", 3, "Group:payments")
+    assert await alice("GET /subjects") == ["pay-value"]
+    groups.clear()
+    await logins_of(rest.cluster).anonymous.network.sleep(CHECKED_S + 1)
+    assert await alice("GET /subjects") == []
 
 
 @pytest.mark.parametrize("rest", [SECURE], indirect=True, ids=["secure"])

@@ -6,9 +6,10 @@ from base64 import b64encode
 
 import pytest
 
+from cli.servers.registry.permissions import RequiredOperations, SubjectPermissions
 from cli.servers.web.logins import CHECKED_S, LoginRefused, Logins
 from cli.shared_options import Address, Target
-from partitions.client import ClientError, topics
+from partitions.client import ClientError, FailureStage, topics
 from partitions.errors import ErrorCode
 from partitions.tools.errors import Failed
 from tests.cli.servers.web.kit import PASSWORDS, SECURE, logins_of, started
@@ -52,6 +53,21 @@ async def test_a_login_outlasts_the_brokers_but_not_its_password() -> None:
     alice.checked_s -= CHECKED_S + 1
     with pytest.raises(LoginRefused, match="no longer"):
         await logins.check(alice)
+
+
+async def test_a_question_about_permissions_survives_the_check_of_its_login(monkeypatch) -> None:
+    logins = logins_of(started(SECURE, nodes=1))
+    admin = await logins.log_in("admin", PASSWORDS["admin"])
+
+    async def interrupted(*_, **__):
+        monkeypatch.undo()
+        admin.checked_s -= CHECKED_S + 1
+        await logins.check(admin)
+        raise ClientError("closed", FailureStage.UNREACHABLE)
+
+    monkeypatch.setattr(admin.client, "send", interrupted)
+    allowed = await SubjectPermissions("_schemas").allowed(admin, RequiredOperations.READ, ["s"])
+    assert allowed == ["s"]
 
 
 def test_a_mechanism_without_passwords_is_refused() -> None:
