@@ -20,18 +20,20 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 from joserfc import jwt
+from joserfc.jwk import RSAKey
 
 from metadata.settings.security import AUTHORIZERS
 from tests.live.conftest import command
 from tests.live.directory_server import NEEDED, SLAPD, directory_server
 from tests.live.sasl_broker import sasl_broker
-from tests.live.test_authentication import END_S, KEY, PATIENCE_S
-from tests.live.test_ldap import ALICE, BASE, BY_SEARCH
 from tests.live.waiting import wait_for
 
 pytestmark = pytest.mark.live
 
 REFUSED = KafkaError.TOPIC_AUTHORIZATION_FAILED
+PATIENCE_S = 20.0
+BASE = "dc=example,dc=org"
+ALICE = f"uid=alice,ou=people,{BASE}"
 GROUP = "Pay, Zürich"
 GROUP_DN = rf"cn=Pay\, Zürich,{BASE}"
 
@@ -70,7 +72,8 @@ def listed_groups(broker):
 
 
 def test_with_tokens(tmp_path):
-    (tmp_path / "keys.json").write_text(json.dumps({"keys": [KEY.as_dict(private=False)]}))
+    key = RSAKey.generate_key(2048, {"kid": "1"})
+    (tmp_path / "keys.json").write_text(json.dumps({"keys": [key.as_dict(private=False)]}))
     settings = (
         "sasl.enabled.mechanisms=OAUTHBEARER",
         f"sasl.oauthbearer.jwks.endpoint.url=file://{tmp_path / 'keys.json'}",
@@ -78,11 +81,11 @@ def test_with_tokens(tmp_path):
         "sasl.oauthbearer.expected.audience=kafka",
         "sasl.oauthbearer.groups.claim.name=groups",
     )
-    claims = {"sub": "alice", "iss": "tests", "aud": "kafka", "exp": END_S, "groups": [GROUP]}
+    claims = {"sub": "alice", "iss": "tests", "aud": "kafka", "exp": 2**32, "groups": [GROUP]}
 
     def token(_):
         """The client is told to get another one soon."""
-        return jwt.encode({"alg": "RS256", "kid": "1"}, claims, KEY), time.time() + 5
+        return jwt.encode({"alg": "RS256", "kid": "1"}, claims, key), time.time() + 5
 
     with broker_with(tmp_path, *settings) as broker:
         login = {"sasl.mechanism": "OAUTHBEARER", "oauth_cb": token}
@@ -104,7 +107,9 @@ def test_with_ldap(tmp_path, tmp_path_factory):
             f"sasl.plain.ldap.url={directory.secure}",
             f"sasl.plain.ldap.ca.location={directory.ca}",
             "sasl.plain.ldap.user.memberof.attribute=memberOf",
-            *BY_SEARCH,
+            f"sasl.plain.ldap.user.search.base={BASE}",
+            f"sasl.plain.ldap.bind.dn=cn=broker,{BASE}",
+            "sasl.plain.ldap.bind.password=searcher",
         )
         with (
             ldap3.Connection(server, f"cn=admin,{BASE}", "owner", check_names=False) as owner,

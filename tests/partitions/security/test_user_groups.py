@@ -1,6 +1,6 @@
 """ACLs that name groups: from a broker's settings and a login to what the client may do.
 
-The tests of rules take no fixtures, so that `test_group_mutants` can call them.
+The tests of rules take no fixtures, so that they can be run again with a mutant.
 """
 
 from __future__ import annotations
@@ -11,9 +11,11 @@ from dataclasses import replace
 from unittest.mock import patch
 
 import pytest
+from joserfc import jwt
+from joserfc.jwk import ECKey
 from structlog.testing import capture_logs
 
-from metadata.cluster.acls import AclPermission
+from metadata.cluster.acls import Acl, AclPermission, AclResourceType, PatternType
 from metadata.cluster.decisions.acls import create_acls
 from metadata.cluster.errors import MetadataError
 from metadata.cluster.feature_levels import GROUP_PRINCIPALS, LEVEL_MAX
@@ -29,28 +31,33 @@ from partitions.security.sasl.exchange import NotReady, SaslFailed
 from partitions.security.sasl.user_groups import GROUPS_MAX
 from partitions.wire import ApiKey
 from raftlog.testing.reactor import VirtualReactor
-from tests.metadata.settings.test_authentication import BY_SEARCH, LISTENER, OAUTH
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.api.requests import batch, produce
-from tests.partitions.security.sasl.test_oauthbearer import EC, signed
-from tests.partitions.security.test_acls import make_acl
+from tests.partitions.security import group_mutants
 
 CLAIM = "sasl.oauthbearer.groups.claim.name"
 DELIMITER = "sasl.oauthbearer.groups.claim.delimiter"
 MEMBER_OF = "sasl.plain.ldap.user.memberof.attribute"
 SETTINGS = {
-    **LISTENER,
-    **OAUTH,
-    **BY_SEARCH,
+    "node.id": "1",
+    "log.dirs": "/data",
+    "peer.listener": "127.0.0.1:9192",
+    "listeners": "IN://127.0.0.1:9092",
+    "listener.security.protocol.map": "IN:SASL_PLAINTEXT",
+    "sasl.plain.ldap.url": "ldaps://ldap.example",
+    "sasl.plain.ldap.user.search.base": "dc=example",
+    "sasl.oauthbearer.jwks.endpoint.url": "file:///keys.json",
+    "sasl.oauthbearer.expected.audience": "kafka",
     "sasl.enabled.mechanisms": "OAUTHBEARER,PLAIN",
-    "sasl.oauthbearer.expected.issuer": "https://issuer",
+    "sasl.oauthbearer.expected.issuer": "tests",
     "authorizer.class.name": AUTHORIZERS[0],
     "super.users": "User:admin;Group:admins",
     CLAIM: "groups",
     MEMBER_OF: "memberOf",
 }
 REFUSED = "refused"
+KEY = ECKey.generate_key("P-256")
 
 
 class Directory:
@@ -82,7 +89,7 @@ class Broker(FakeServices):
         with patch.object(ldap_server, "LdapServer", lambda *_, **__: self.directory):
             super().__init__(sasl_rules(settings, VirtualReactor(1), self.image))
         for keys in self.authentications.key_sets():
-            keys.replace(json.dumps({"keys": [EC.as_dict(private=False)]}).encode())
+            keys.replace(json.dumps({"keys": [KEY.as_dict(private=False)]}).encode())
         self.authentications.run_blocking = at_once
         self.add_topic("orders")
         self.add_topic("salaries")
@@ -105,7 +112,8 @@ class Broker(FakeServices):
 
     def log_in(self, client=None, **claims):
         """With a token."""
-        token = signed(EC, "ES256", exp=2**32, iat=None, **claims)
+        usual = {"sub": "alice", "iss": "tests", "aud": "kafka", "exp": 2**32}
+        token = jwt.encode({"alg": "ES256"}, usual | claims, KEY).encode()
         return self._authenticate(client, "OAUTHBEARER", b"n,,\1auth=Bearer %s\1\1" % token)
 
     def log_in_by_ldap(self, client=None):
@@ -131,7 +139,8 @@ def at_once(check, done):
 
 
 def allow(principal, topic="orders"):
-    return make_acl(topic, principal=principal, operation=Operation.WRITE)
+    resource = AclResourceType.TOPIC, topic, PatternType.LITERAL
+    return Acl(*resource, principal, "*", Operation.WRITE, AclPermission.ALLOW)
 
 
 def deny(principal, topic="orders"):
@@ -344,3 +353,10 @@ def test_clients_with_different_groups_are_listed_apart_also_after_they_have_lef
         broker.reactor.advance(PAUSE_US)
     rows = sorted((x.user, list(x.groups), x.connections) for x in answers[0][1].clients)
     assert rows == [("admin", [], 1), ("alice", ["a"], 0), ("alice", ["a", "b"], 2)]
+
+
+@pytest.mark.parametrize("name", group_mutants.OF_LOGINS)
+def test_a_mutant_is_caught(name, monkeypatch):
+    test = globals()[group_mutants.install(name, monkeypatch)]
+    with pytest.raises(AssertionError):
+        test()

@@ -2,10 +2,19 @@
 
 from __future__ import annotations
 
+import pytest
+
 from partitions.health_causes import HealthCause
 from partitions.ops.group_sources import ANSWER_US, LOOK_US, OPERATION, of_sources
 from partitions.testing import SimCluster
-from tests.metadata.settings.test_authentication import OAUTH
+from tests.partitions.security import group_mutants
+
+OAUTH = {
+    "sasl.enabled.mechanisms": "OAUTHBEARER",
+    "sasl.oauthbearer.jwks.endpoint.url": "file:///keys.json",
+    "sasl.oauthbearer.expected.issuer": "tests",
+    "sasl.oauthbearer.expected.audience": "kafka",
+}
 
 
 def cluster_with(*claims):
@@ -47,3 +56,10 @@ def test_a_broker_of_an_earlier_release_reads_no_groups():
 def test_listeners_may_differ_from_each_other():
     both = {"IN": {"PLAIN": "the LDAP attribute memberof"}, "OUT": {"PLAIN": ""}}
     assert list(of_sources({1: both, 2: both, 3: {"OUT": {"PLAIN": ""}}})) == []
+
+
+@pytest.mark.parametrize("name", group_mutants.OF_HEALTH)
+def test_a_mutant_is_caught(name, monkeypatch):
+    test = globals()[group_mutants.install(name, monkeypatch)]
+    with pytest.raises(AssertionError):
+        test()

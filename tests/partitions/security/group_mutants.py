@@ -1,11 +1,9 @@
-"""The tests of groups in ACLs notice when one of their rules is broken."""
+"""Mutants of the rules for groups in ACLs, each with the name of the test that must catch it."""
 
 from __future__ import annotations
 
 from contextlib import suppress
 from functools import cache
-
-import pytest
 
 from metadata.cluster.decisions import acls as decisions
 from metadata.cluster.feature_levels import GROUP_PRINCIPALS
@@ -18,8 +16,6 @@ from partitions.security.sasl.authentication import Authentication
 from partitions.security.sasl.exchange import Authenticated, NotReady, SaslFailed
 from partitions.security.sasl.ldap import LdapUsers
 from partitions.security.sasl.user_groups import GroupsClaim
-from tests.partitions.security import test_user_groups as rules
-from tests.partitions.sim import test_group_sources as sources
 
 MUTANTS = {}
 GROUPS_BY_USER = {}
@@ -34,44 +30,44 @@ def mutant(owner, name, test):
     return add
 
 
-@mutant(acls, "_groups_in", rules.test_a_group_gives_its_rights_to_its_members)
+@mutant(acls, "_groups_in", "test_a_group_gives_its_rights_to_its_members")
 def only_some_groups_are_looked_up(real, entries, groups):
     return real(entries, frozenset(sorted(groups)[:1]))
 
 
-@mutant(acls, "_verdict", rules.test_a_deny_wins)
+@mutant(acls, "_verdict", "test_a_deny_wins")
 def the_users_own_acl_beats_a_groups_deny(real, entries, client, operation):
     own = real(entries, client._replace(groups=frozenset()), operation)
     return own or real(entries, client, operation)
 
 
-@mutant(acls, "_verdict", rules.test_a_deny_wins)
+@mutant(acls, "_verdict", "test_a_deny_wins")
 def one_groups_allow_beats_anothers_deny(real, entries, client, operation):
     each = [real(entries, client._replace(groups={name}), operation) for name in client.groups]
     return any(each) or real(entries, client, operation)
 
 
-@mutant(acls, "_groups_in", rules.test_groups_are_not_nested_and_have_no_wildcard)
+@mutant(acls, "_groups_in", "test_groups_are_not_nested_and_have_no_wildcard")
 def a_group_includes_its_subgroups(real, entries, groups):
     return real(entries, groups | {name.rpartition("/")[0] for name in groups})
 
 
-@mutant(acls, "_groups_in", rules.test_groups_are_not_nested_and_have_no_wildcard)
+@mutant(acls, "_groups_in", "test_groups_are_not_nested_and_have_no_wildcard")
 def a_star_stands_for_all_groups(real, entries, groups):
     return real(entries, groups | {"*"})
 
 
-@mutant(AclAuthorizer, "is_super_user", rules.test_a_group_is_no_user_and_no_super_user)
+@mutant(AclAuthorizer, "is_super_user", "test_a_group_is_no_user_and_no_super_user")
 def a_group_can_be_a_super_user(real, self, caller):
     return any(f"Group:{name}" in self._super_users for name in caller.principal.groups)
 
 
-@mutant(Authentication, "proceed", rules.test_a_new_token_replaces_the_groups_of_its_connection)
+@mutant(Authentication, "proceed", "test_a_new_token_replaces_the_groups_of_its_connection")
 def a_connection_keeps_its_groups(real, self, result, wall_ms):
     return real(self, result._replace(groups=result.groups or self.groups), wall_ms)
 
 
-ASKED = rules.test_ldap_is_asked_at_each_authentication_although_the_password_is_cached
+ASKED = "test_ldap_is_asked_at_each_authentication_although_the_password_is_cached"
 
 
 @mutant(sasl_rules, "group_search", ASKED)
@@ -84,7 +80,7 @@ def a_cached_password_has_no_groups(real, self, name, password):
     return Authenticated(name) if self._accepted else real(self, name, password)
 
 
-DOWN = rules.test_a_directory_that_is_down_closes_the_connection_without_a_refusal
+DOWN = "test_a_directory_that_is_down_closes_the_connection_without_a_refusal"
 
 
 @mutant(LdapUsers, "_with_groups", DOWN)
@@ -101,19 +97,19 @@ def a_directory_that_is_down_refuses_for_good(real, self, user):
     raise SaslFailed("no groups", user)
 
 
-@mutant(GroupsClaim, "read", rules.test_a_malformed_claim_refuses_the_login)
+@mutant(GroupsClaim, "read", "test_a_malformed_claim_refuses_the_login")
 def a_malformed_claim_means_no_groups(real, self, claims, user):
     with suppress(SaslFailed):
         return real(self, claims, user)
     return frozenset()
 
 
-@mutant(user_groups, "_checked", rules.test_more_groups_than_the_limit_refuse_the_login)
+@mutant(user_groups, "_checked", "test_more_groups_than_the_limit_refuse_the_login")
 def too_many_groups_are_truncated(real, names, user):
     return real(names[: user_groups.GROUPS_MAX], user)
 
 
-NOTICE = rules.test_a_providers_notice_of_too_many_groups_refuses_the_login
+NOTICE = "test_a_providers_notice_of_too_many_groups_refuses_the_login"
 
 
 @mutant(GroupsClaim, "_is_left_out", NOTICE)
@@ -121,36 +117,34 @@ def the_providers_notice_is_ignored(real, self, claims):
     return False
 
 
-@mutant(user_groups, "_nested", rules.test_a_missing_claim_means_no_groups)
+@mutant(user_groups, "_nested", "test_a_missing_claim_means_no_groups")
 def a_missing_claim_is_malformed(real, claims, path):
     return real(claims, path) or False
 
 
-@mutant(Authentication, "proceed", rules.test_another_mechanism_means_no_groups)
+@mutant(Authentication, "proceed", "test_another_mechanism_means_no_groups")
 def a_login_inherits_the_groups_of_another(real, self, result, wall_ms):
     groups = GROUPS_BY_USER.setdefault(result.user, result.groups)
     return real(self, result._replace(groups=groups), wall_ms)
 
 
-@mutant(json_web_tokens, "check_token", rules.test_groups_are_off_by_default)
+@mutant(json_web_tokens, "check_token", "test_groups_are_off_by_default")
 def a_claim_is_read_without_the_setting(real, token, keys, token_rules, wall_ms):
     return real(token, keys, token_rules._replace(groups_claim=GroupsClaim("groups")), wall_ms)
 
 
-@mutant(
-    AclAuthorizer, "_connect", rules.test_no_decision_passes_between_logins_with_different_groups
-)
+@mutant(AclAuthorizer, "_connect", "test_no_decision_passes_between_logins_with_different_groups")
 def decisions_are_cached_by_user(real, self, caller):
     known = real(self, caller)
     return known._replace(decisions=self._decisions.setdefault(known.client.principal, {}))
 
 
-@mutant(AclAuthorizer, "scope", rules.test_no_response_passes_between_logins_with_different_groups)
+@mutant(AclAuthorizer, "scope", "test_no_response_passes_between_logins_with_different_groups")
 def responses_are_cached_by_user(real, self, caller):
     return real(self, caller)._replace(groups=frozenset())
 
 
-LEVEL = rules.test_groups_count_from_their_feature_level_on_also_for_open_connections
+LEVEL = "test_groups_count_from_their_feature_level_on_also_for_open_connections"
 
 
 @mutant(AclIndex, "__init__", LEVEL)
@@ -169,25 +163,28 @@ def the_level_is_read_once(real, current, super_users, everyone, has_groups):
     return real(current, super_users, everyone, cache(has_groups))
 
 
-@mutant(decisions, "require_level", rules.test_acls_of_groups_are_accepted_at_every_level)
+@mutant(decisions, "require_level", "test_acls_of_groups_are_accepted_at_every_level")
 def acls_of_groups_need_the_level(real, image, level, what):
     real(image, GROUP_PRINCIPALS, what)
 
 
-@mutant(GroupSourceWatch, "_answered", sources.test_brokers_that_disagree_are_named)
+@mutant(GroupSourceWatch, "_answered", "test_brokers_that_disagree_are_named")
 def only_the_brokers_own_source_counts(real, self, node, answer):
     real(self, node, answer._replace(value=self._own))
 
 
-@mutant(GroupSourceWatch, "_answered", sources.test_a_broker_of_an_earlier_release_reads_no_groups)
+@mutant(GroupSourceWatch, "_answered", "test_a_broker_of_an_earlier_release_reads_no_groups")
 def an_earlier_release_is_left_out(real, self, node, answer):
     real(self, node, answer._replace(error=answer.error and "UNREACHABLE"))
 
 
-@pytest.mark.parametrize("name", MUTANTS)
-def test_a_mutant_is_caught(name, monkeypatch):
+def install(name, patch):
+    """Apply a mutant, and return the name of its test."""
     owner, attribute, function, test = MUTANTS[name]
     real = getattr(owner, attribute)
-    monkeypatch.setattr(owner, attribute, lambda *given, **named: function(real, *given, **named))
-    with pytest.raises(AssertionError):
-        test()
+    patch.setattr(owner, attribute, lambda *given, **named: function(real, *given, **named))
+    return test
+
+
+OF_HEALTH = [name for name, (owner, *_) in MUTANTS.items() if owner is GroupSourceWatch]
+OF_LOGINS = [name for name in MUTANTS if name not in OF_HEALTH]
