@@ -5,24 +5,86 @@ from __future__ import annotations
 import gc
 import re
 from contextlib import closing
-from typing import TYPE_CHECKING
+from dataclasses import fields, replace
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from cli import logs
 from cli.commands.listening import listener_options
 from cli.input.addresses import AddressText
+from cli.input.paths import InputFile
+from cli.servers.console.oidc.settings import CALLBACK_PATH, SCOPES, OidcSettings, host_of
 from cli.servers.web.listener import WebListener
-from cli.shared_options import Address, Target, output_option, registry_option, target_options
+from cli.shared_options import (
+    Address,
+    Command,
+    Target,
+    output_option,
+    passed_as,
+    registry_option,
+    target_options,
+)
 from cli.terminal.output import echo, emit_json, flush_stdout, note
 from partitions.tools import extras
 from partitions.tools.errors import Invalid
 
 if TYPE_CHECKING:
+    from cli.servers.console.oidc.flow import SingleSignOn
     from cli.servers.web.logins import Logins
 
 PORT = 8080
 ADMIN_PORT = 9644
+
+
+def _oidc_options(command: Command) -> Command:
+    """Add the options of single sign-on, passed on as OidcSettings, or None if none is given."""
+    options = [
+        click.option(
+            "--oidc-issuer",
+            "issuer",
+            default="",
+            metavar="URL",
+            help="Offer single sign-on with this OpenID Connect provider. The brokers must accept "
+            "its access tokens by OAUTHBEARER. Needs the extra `oidc`.",
+        ),
+        click.option(
+            "--oidc-client-id",
+            "client_id",
+            default="",
+            metavar="ID",
+            help="The console's client id at the provider.",
+        ),
+        click.option(
+            "--oidc-client-secret-file",
+            "client_secret_file",
+            type=InputFile(),
+            help="A file with the client's secret, unless it is a public client. It is read again "
+            "when it changes.",
+        ),
+        click.option(
+            "--oidc-redirect-url",
+            "redirect_url",
+            default="",
+            metavar="URL",
+            help="The URL to which the provider sends users back: that of the console in their "
+            f"browsers, followed by {CALLBACK_PATH}.",
+        ),
+        click.option(
+            "--oidc-scope",
+            "scopes",
+            metavar="SCOPE",
+            multiple=True,
+            help=f"A scope to request besides {' and '.join(SCOPES)}, such as offline_access. "
+            "May be repeated.",
+        ),
+    ]
+
+    def settings(given: dict[str, Any]) -> OidcSettings | None:
+        values = {each.name: given.pop(each.name) for each in fields(OidcSettings)}
+        return OidcSettings(**values) if any(values.values()) else None
+
+    return passed_as("oidc", settings, options, command)
 
 
 @click.command(epilog="Example: quorate console --read-only --listen 8090")
@@ -44,6 +106,7 @@ ADMIN_PORT = 9644
     help="Serve below this URL path, such as /kafka, behind a proxy that does not strip it.",
 )
 @click.option("--dev-fd", type=click.IntRange(min=0), hidden=True)
+@_oidc_options
 @listener_options(PORT)
 @output_option
 @registry_option
@@ -53,6 +116,7 @@ def console(
     admin_ports: tuple[Address, ...],
     base_path: str,
     dev_fd: int | None,
+    oidc: OidcSettings | None,
     listener: WebListener,
     output: str,
     target: Target,
@@ -60,8 +124,9 @@ def console(
     """Serve the web console for a quorate or Apache Kafka cluster, until Ctrl-C.
 
     At least one broker must respond at the start. If security.protocol is SASL_SSL or
-    SASL_PLAINTEXT, users log in with their own names and passwords, and the credentials in the
-    client settings are not used. The Python package's extra `console` must be installed.
+    SASL_PLAINTEXT, users log in with their own names and passwords or by single sign-on, and the
+    credentials in the client settings are not used. The Python package's extra `console` must be
+    installed.
     """
     base = f"/{base_path.strip('/')}".rstrip("/")
     if not re.fullmatch(r"(/[A-Za-z0-9_~-][A-Za-z0-9._~-]*)*", base):
@@ -69,6 +134,10 @@ def console(
             "--base-path may only have letters, digits and ._~- between slashes, such as /kafka"
         )
     extras.require("The console", "console", extras.CONSOLE)
+    if oidc is not None:
+        oidc.check(base, unsafe_no_tls=listener.unsafe_no_tls)
+        extras.require("Single sign-on", "oidc", extras.OIDC)
+        listener = replace(listener, hosts=(*listener.hosts, host_of(oidc.redirect_url)))
     logs.configure("text", "stderr")
     import trio
 
@@ -81,6 +150,7 @@ def console(
     from raftlog.host.faults import keep_running
 
     logins = Logins(target)
+    sign_on = None if oidc is None else _sign_on(oidc, logins)
     if dev_fd is None:
         running.run(lambda: _greet(logins))
     notices.send_to(note, waits=False)
@@ -90,9 +160,9 @@ def console(
     async def serve() -> None:
         async with trio.open_nursery() as nursery:
             dev = None if dev_fd is None else RemoteControl(dev_fd)
-            site = Site(logins, nursery, plotted, read_only, dev, base_path=base)
+            site = Site(logins, nursery, plotted, read_only, dev, base_path=base, sign_on=sign_on)
             nursery.start_soon(keep_running, port.boundary, "metrics", site.keep)
-            _announce(port.url + base, logins, read_only, output)
+            _announce(port.url + base, logins, read_only, oidc, output)
             console = app.Console(site)
             # A page about thousands of partitions makes many objects that are soon freed. With
             # Python's defaults, the garbage collector scans them, and all modules, several times.
@@ -102,6 +172,25 @@ def console(
 
     with running.listening(listener, has_authentication=logins.required) as port:
         running.run(serve)
+
+
+def _sign_on(settings: OidcSettings, logins: Logins) -> SingleSignOn:
+    """Contact the provider once, so that a wrong issuer fails in the terminal. Its outage is only a
+    warning, because the other logins still work."""
+    from cli.servers.console.oidc.errors import ProviderUnavailable, SignOnFailed
+    from cli.servers.console.oidc.flow import SingleSignOn
+    from cli.servers.console.oidc.provider import OpenIdProvider
+
+    if not logins.required:
+        raise Invalid("single sign-on needs security.protocol SASL_SSL or SASL_PLAINTEXT")
+    provider = OpenIdProvider(settings)
+    try:
+        provider.discover()
+    except ProviderUnavailable as error:
+        note(f"quorate: warning: single sign-on does not work yet: {error}")
+    except SignOnFailed as error:
+        raise Invalid(f"--oidc-issuer: {error}") from error
+    return SingleSignOn(provider, logins)
 
 
 async def _greet(logins: Logins) -> None:
@@ -120,7 +209,9 @@ async def _greet(logins: Logins) -> None:
             raise failure(error) from error
 
 
-def _announce(url: str, logins: Logins, read_only: bool, output: str) -> None:
+def _announce(
+    url: str, logins: Logins, read_only: bool, oidc: OidcSettings | None, output: str
+) -> None:
     target = logins.target
     settings = dict(target.client_settings)
     if not logins.required and any(name.startswith("ssl.certificate.") for name in settings):
@@ -129,6 +220,7 @@ def _announce(url: str, logins: Logins, read_only: bool, output: str) -> None:
         about = {"bootstrap": target.servers, "login": logins.required, "read_only": read_only}
         emit_json({"console": url, **about})
     else:
-        how = f" Users log in with {logins.mechanism}." if logins.required else ""
+        also = "" if oidc is None else f", or by single sign-on at {oidc.console_url}"
+        how = f" Users log in with {logins.mechanism}{also}." if logins.required else ""
         echo(f"Console for {target.servers}: {url}", f"Ctrl-C stops it.{how}")
     flush_stdout()

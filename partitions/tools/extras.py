@@ -12,6 +12,7 @@ from typing import Final
 from partitions.tools.errors import PreconditionFailed
 
 CONSOLE: Final = {"h11": "h11", "jinja2": "jinja2", "re2": "google-re2", "starlette": "starlette"}
+OIDC: Final = {"authlib": "authlib", "joserfc": "joserfc"}
 REGISTRY: Final = {
     "h11": "h11",
     "fastavro": "fastavro",

@@ -3,8 +3,8 @@
     python -m tests.installation.environments lowest quixstreams faststream
 
 `lowest` has every library at its lower bound, and also runs the tests that lean most on libraries:
-those of tables and of the registry. The others have the newest release of a framework for Kafka,
-and get quorate from a wheel and from a git URL. All of them need pip's index.
+those of tables, the registry and single sign-on. The others have the newest release of a framework
+for Kafka, and get quorate from a wheel and from a git URL. All of them need pip's index.
 """
 
 from __future__ import annotations
@@ -28,11 +28,11 @@ from tests.live.cluster import ROOT
 
 LONG_STEP_S = 1800
 """The time limit of pip and of a run of many tests, which is that of any one test."""
-EXTRAS = ("console", "etcd", "registry", "tables")
+EXTRAS = ("console", "etcd", "oidc", "registry", "tables")
 FRAMEWORKS = {"quixstreams": "quixstreams", "faststream": "faststream[cli,confluent,kafka]"}
 LOWEST_TESTS = (
     *("tests/partitions/tools/tables", "tests/partitions/registry/formats"),
-    "tests/cli/servers/registry",
+    *("tests/cli/servers/registry", "tests/cli/servers/console/test_sign_on.py"),
     *("-m", "not live and not soak", "-k", "not pandas"),  # pandas and polars are no dependencies.
 )
 PROJECT = {

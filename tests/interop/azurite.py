@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import hmac
 import os
-import shutil
 import subprocess
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
@@ -13,27 +12,17 @@ from email.utils import formatdate
 from http.client import HTTPConnection
 from pathlib import Path
 
-from jepsen.systems.kafka_jars import MissingTool
 from raftlog import free_ports
+from tests.interop import npm
 from tests.live.waiting import wait_for
 
-PACKAGE = "azurite@3.37.0"
-BUILD = Path(__file__).parents[2] / "build" / "azurite"
-PROGRAM = BUILD / "node_modules/azurite/dist/src/blob/main.js"
+VERSION = "3.37.0"
+PROGRAM = npm.BUILD / "azurite/node_modules/azurite/dist/src/blob/main.js"
 ACCOUNT, KEY = "tests", base64.b64encode(b"the key of the tests").decode()
-LIMIT_S = 900
 
 
 def install() -> None:
-    if PROGRAM.exists():
-        return
-    if shutil.which("npm") is None:
-        raise MissingTool("there is no npm on this machine")
-    command = ["npm", "install", "--ignore-scripts", "--no-audit", "--no-fund"]
-    command += ["--prefix", str(BUILD), PACKAGE]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=LIMIT_S, check=False)
-    if done.returncode:
-        raise MissingTool(f"npm has failed: {done.stderr.strip()[-500:]}")
+    npm.install("azurite", VERSION)
 
 
 @contextmanager

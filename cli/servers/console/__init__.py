@@ -1,7 +1,7 @@
 """The console serves web pages about a cluster, from a process that is one of its clients.
 
-- `app` receives every request. It finds the browser's session (`sessions`, `login`), rejects forged
-  or forbidden requests (`guards`), calls a view, and turns errors into pages.
+- `app` receives every request. It finds the browser's session (`sessions`, `login`, `oidc`),
+  rejects forged or forbidden requests (`guards`), calls a view, and turns errors into pages.
 - `views` has a function for each page and action, declared with `routes`. A view takes a `visit`,
   which is one request, and returns data. `rendering` sends that data as JSON, or fills one of the
   `templates`, which use the files in `static`.
@@ -11,7 +11,7 @@
   `history` are common to all users, and a visit filters them by the user's permissions.
 - `records` searches, decodes and produces records. `paging` splits lists, and `plots` draws charts.
 
-The console has no credentials of its own. Templates escape everything, and have no inline script or
-style. Pages poll instead of holding a connection for updates, because a browser has only six
-connections for all its tabs. While no page is open, the console reads nothing but the metrics.
+The console has no Kafka credentials of its own. Templates escape everything, and have no inline
+script or style. Pages poll instead of holding a connection for updates, because a browser has only
+six connections for all its tabs. While no page is open, the console reads nothing but the metrics.
 """

@@ -48,12 +48,14 @@ class ConsoleAccount:
         self.reader, self.writer = self.new_client(PAGE_RETRY), self.new_client()
         self.cache = Cache(nursery, user.network.now_s)
         limit_s = step_s(ASK_S, target.timeout_s)
-        asking = Client(user.network, target.bootstrap, timeout_s=limit_s, retry=NO_RETRY)
+        self._probing = _Avoiding(user.network)  # it avoids no broker, to notice when one is back
+        asking = Client(self._probing, target.bootstrap, timeout_s=limit_s, retry=NO_RETRY)
         self.watch = HealthWatch(asking, nursery, self._answered, patience_s)
         self.elections = Elections()
         self.topics, self.groups = set[str](), frozenset[str]()
         """What the user was last known to be allowed to describe."""
         self.used_s = user.network.now_s()
+        self._reconnects = user.reconnects
 
     def new_client(self, retry: RetryPolicy | None = None) -> Client:
         """Create a client that fails at once for brokers that are known to be down."""
@@ -64,6 +66,15 @@ class ConsoleAccount:
         """Invalidate the cached responses and health, so that the next page queries the brokers."""
         self.cache.clear()
         self.watch.expire()
+
+    def reconnect_if_due(self) -> None:
+        """If the user's groups may have changed, have further requests authenticate anew. Those
+        that are under way are not broken."""
+        if self._reconnects != self.user.reconnects:
+            self._reconnects = self.user.reconnects
+            self._network.retire()
+            self._probing.retire()
+            self.forget()
 
     def close(self) -> None:
         """Close the account's connections to the brokers."""
@@ -84,7 +95,8 @@ class ConsoleAccount:
 
 
 class _Avoiding:
-    """A `Network` that refuses connections to brokers that are down, so that no page waits."""
+    """A `Network` that refuses connections to brokers that are down, so that no page waits. It can
+    also retire its connections."""
 
     def __init__(self, inner: Network) -> None:
         self._inner = inner
@@ -96,6 +108,10 @@ class _Avoiding:
         for connection in list(self._connections):
             if connection.address == address:
                 connection.close()
+
+    def retire(self) -> None:
+        for connection in self._connections:
+            connection.is_retired = True
 
     def connection(self, address: Address) -> _Connection:
         connection = _Connection(self._inner, address, self.down)
@@ -119,18 +135,30 @@ class _Connection:
     def __init__(self, network: Network, address: Address, down: dict[Address, str]) -> None:
         self.address, self._down = address, down
         self._inner = network.connection(address)
+        self.is_retired = False
+        """A retired connection is closed as soon as its client finds it idle."""
+        self._calls = 0
 
     @property
     def is_closed(self) -> bool:
+        if self.is_retired and not self._calls:
+            self.close()
         return self._inner.is_closed
 
     async def open(self, timeout_s: float) -> None:
         if self.address in self._down:
             raise ConnectionError(self._down[self.address])
-        await self._inner.open(timeout_s)
+        await self._counted(self._inner.open(timeout_s))
 
     def request(self, request: wire.Request[R], version: int, timeout_s: float) -> Awaitable[R]:
-        return self._inner.request(request, version, timeout_s)
+        return self._counted(self._inner.request(request, version, timeout_s))
+
+    async def _counted(self, call: Awaitable[T]) -> T:
+        self._calls += 1
+        try:
+            return await call
+        finally:
+            self._calls -= 1
 
     def close(self) -> None:
         self._inner.close()

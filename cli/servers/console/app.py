@@ -102,7 +102,9 @@ class Console:
             guards.check_origin(request)
             form = await guards.form_of(request) if route.method == "POST" else None
             session = await self._session(request, route)
-            visit = Visit(site, session, request.query_params, form)
+            visit = Visit(site, session, request.query_params, form, request.cookies)
+            if not route.is_local:
+                await site.check(session)
             names = {name: name_in(text) for name, text in request.path_params.items()}
             guards.check_names(names)
             if form is not None:
@@ -126,7 +128,7 @@ class Console:
         """Return the cookie's session, or a new one for the Authorization header that programs
         send.
 
-        Raises LoginRefused if the credentials are missing or no longer valid.
+        Raises LoginRefused if the credentials are missing or wrong.
         """
         site, logins = self._site, self._site.logins
         if route.is_public:
@@ -134,7 +136,6 @@ class Console:
         session = site.sessions.find(request.cookies.get(_cookie(request), ""), site.now_s())
         if session is None:
             return site.session(await logins.of_header(request.headers.get("authorization")))
-        await logins.check(session.user)
         if LIVE not in request.headers:
             session.used_s = site.now_s()
         return session
@@ -144,7 +145,8 @@ class Console:
         is_login = session.token != self._site.token
         if not session.cookie and (is_login or session.state):
             self._site.sessions.keep(session)
-            is_tls = request.scope["scheme"] == "https"
+            sign_on = self._site.sign_on if session.oidc else None
+            is_tls = request.scope["scheme"] == "https" or (sign_on is not None and sign_on.is_tls)
             name, path = _cookie(request), self._site.base_path or "/"
             response.set_cookie(name, session.cookie, path=path, secure=is_tls, httponly=True)
 
@@ -181,11 +183,11 @@ class Console:
 
 
 async def _called(route: Route, visit: Visit, names: dict[str, str]) -> Data | Done | Response:
-    if route.is_public:
+    if route.is_public or route.is_local:
         return await route.view(visit, **names)
     if (await visit.health()).verdict == DOWN:
         # A changed password also makes every broker fail, and should lead to the login page.
-        await visit.site.logins.check(visit.user)
+        await visit.site.check(visit.session)
         if not route.when_down:
             raise ViewRefused("No broker responds.", 503)
     try:

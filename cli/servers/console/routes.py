@@ -53,6 +53,7 @@ class Route(NamedTuple):
     changes: bool = False
     when_down: bool = False
     is_public: bool = False
+    is_local: bool = False
 
 
 @dataclass
@@ -62,7 +63,8 @@ class ConsoleRoutes:
     A handler is called with the request (a `Visit`) and the parameters in the URL's path.
 
     With the option `when_down`, a handler is called even while no broker responds. With
-    `is_public`, it needs no login.
+    `is_public`, it needs no login. With `is_local`, it needs a session, but neither the brokers nor
+    the identity provider are asked about that.
     """
 
     all: list[Route] = field(default_factory=list)
@@ -86,6 +88,7 @@ class ConsoleRoutes:
         changes: bool = True,
         when_down: bool = False,
         is_public: bool = False,
+        is_local: bool = False,
     ) -> Callable[[Action], Action]:
         """Register a POST view that handles a form.
 
@@ -94,16 +97,20 @@ class ConsoleRoutes:
         """
 
         def add(view: Action) -> Action:
-            self.all.append(Route(path, view, "POST", "", confirm, changes, when_down, is_public))
+            route = Route(path, view, "POST", "", confirm, changes, when_down, is_public, is_local)
+            self.all.append(route)
             return view
 
         return add
 
-    def raw(self, path: str) -> Callable[[Raw], Raw]:
-        """Register a GET view that builds its own response, such as a download."""
+    def raw(
+        self, path: str, template: str = "", *, is_public: bool = False
+    ) -> Callable[[Raw], Raw]:
+        """Register a GET view that builds its own response, such as a download. `template` is for
+        `ViewRefused.page`."""
 
         def add(view: Raw) -> Raw:
-            self.all.append(Route(path, view))
+            self.all.append(Route(path, view, template=template, is_public=is_public))
             return view
 
         return add

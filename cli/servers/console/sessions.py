@@ -6,6 +6,7 @@ import secrets
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from cli.servers.console.oidc.flow import OidcLogin
 from cli.servers.web.logins import WebUser
 
 IDLE_S: Final = 3600.0
@@ -32,9 +33,16 @@ class BrowserSession:
     cookie: str = field(default="", repr=False)
     """The cookie is empty until `BrowserSessions.keep` stores the session."""
     state: dict[str, Any] = field(default_factory=dict, repr=False)
+    oidc: OidcLogin | None = None
+    """Set after a login by single sign-on."""
+
+    @property
+    def owner(self) -> WebUser | str:
+        """Return what all sessions of one person have in common."""
+        return self.user if self.oidc is None else self.oidc.subject
 
     def is_over(self, now_s: float) -> bool:
-        """Return whether the session has expired, or the brokers have rejected its user."""
+        """Return whether the session has expired, or its login is no longer accepted."""
         is_old = now_s > min(self.used_s + IDLE_S, self.began_s + LIFETIME_S)
         return is_old or self.user.is_refused
 
@@ -52,7 +60,7 @@ class BrowserSessions:
 
     def keep(self, session: BrowserSession) -> None:
         """Store a session and assign its cookie. At the limit, evict the user's oldest session."""
-        own = [each for each in self._by_cookie.values() if each.user is session.user]
+        own = [each for each in self._by_cookie.values() if each.owner == session.owner]
         if len(own) >= SESSIONS_MAX:
             self.end(own[0])
         session.cookie = secret()

@@ -12,6 +12,7 @@ from cli.dev.remote_control import RemoteControl
 from cli.servers.console.accounts import ConsoleAccount
 from cli.servers.console.health import PATIENCE_S, Health
 from cli.servers.console.metrics import UNWATCHED_S, Metrics
+from cli.servers.console.oidc.flow import SingleSignOn
 from cli.servers.console.routes import ViewRefused
 from cli.servers.console.sessions import BrowserSession, BrowserSessions, secret
 from cli.servers.web.logins import Logins, WebUser
@@ -40,6 +41,7 @@ class Site:
     """A page waits at most this long for optional data, such as metrics."""
     base_path: str = ""
     """All URLs of the console begin with this prefix, such as `/kafka`."""
+    sign_on: SingleSignOn | None = None
     sessions: BrowserSessions = field(default_factory=BrowserSessions)
     accounts: dict[WebUser, ConsoleAccount] = field(default_factory=dict)
     token: str = field(default_factory=secret, repr=False)
@@ -62,6 +64,16 @@ class Site:
             )
         self.accounts[user].used_s = self.now_s()
         return self.accounts[user]
+
+    async def check(self, session: BrowserSession) -> None:
+        """Raise LoginRefused if the session's login has ended, and ViewRefused while single sign-on
+        has no usable token for it."""
+        if self.sign_on is None or session.oidc is None:
+            await self.logins.check(session.user)
+        else:
+            await self.sign_on.check(session.oidc)
+        if (account := self.accounts.get(session.user)) is not None:
+            account.reconnect_if_due()
 
     def leave(self, user: WebUser) -> None:
         """Close the user's connections. If the user has no session left, also forget the

@@ -47,10 +47,12 @@ class Visit:
         session: BrowserSession,
         query: QueryParams,
         form: QueryParams | None = None,
+        cookies: Mapping[str, str] | None = None,
     ) -> None:
         """Wrap one HTTP request. `form` is the parsed body of a POST request, and None for a GET
         request."""
         self.site, self.session, self.query, self._form = site, session, query, form
+        self.cookies = cookies or {}
         self.known_health: Health | None = None
         """The result of `health`, cached for the rest of this request."""
 

@@ -47,7 +47,8 @@ class WebUser:
     """
 
     name: str
-    """The Kafka user; empty for the anonymous user, and after a login with an OAuth token."""
+    """The Kafka user, or the name from single sign-on. It is empty for the anonymous user, and for
+    one who has only given a token."""
     network: Network
     client: Client
     authenticator: Authenticator | None = field(default=None, repr=False)
@@ -55,7 +56,7 @@ class WebUser:
     is_refused: bool = False
     """Set when the brokers no longer accept the credentials."""
     reconnects: int = 0
-    """How often `client` was disconnected, so that the brokers read the user's groups again."""
+    """How often the user's connections had to end, so that the brokers read its groups again."""
 
 
 def network(target: Target, security: Security | None = None) -> Network:
@@ -96,7 +97,7 @@ class Logins:
             settings["security.protocol"] = protocol.removeprefix("sasl_")
         without_sasl = replace(target, client_settings=tuple(settings.items()))
         self._security = connecting.security(connecting.long_running(without_sasl))
-        self.anonymous = self._user("", None)
+        self.anonymous = self.new_user("", None)
         self._known: dict[bytes, WebUser] = {}
         """Users are cached by a keyed digest of their credentials, least recently used first."""
         self._key = secrets.token_bytes(32)
@@ -164,7 +165,7 @@ class Logins:
         ):
             user.checked_s = now_s
             with suppress(ClientError):
-                user.is_refused = not await self._is_accepted(user, user.authenticator)
+                user.is_refused = not await self.is_accepted(user)
                 if user.authenticator.mechanism == "PLAIN":
                     # A connection keeps the groups that LDAP named when it was opened.
                     user.reconnects += 1
@@ -185,8 +186,8 @@ class Logins:
             authenticator = (
                 Bearer(lambda: secret, {}) if is_token else Password(mechanism, name, secret)
             )
-            user = self._user(name, authenticator)
-            if not await self._is_accepted(user, authenticator):
+            user = self.new_user(name, authenticator)
+            if not await self.is_accepted(user):
                 raise _refusal(mechanism)
         user = self._known.setdefault(key, user)
         if len(self._known) > USERS_MAX:
@@ -194,7 +195,9 @@ class Logins:
         await self.check(user)
         return user
 
-    def _user(self, name: str, authenticator: Authenticator | None) -> WebUser:
+    def new_user(self, name: str, authenticator: Authenticator | None) -> WebUser:
+        """Create a user with these credentials, without checking or caching them."""
+
         def renew() -> Security:
             return Security(self._security.current().tls, authenticator)
 
@@ -207,7 +210,7 @@ class Logins:
     def _client(self, own: Network) -> Client:
         return Client(own, self.target.bootstrap, timeout_s=self.target.timeout_s)
 
-    async def _is_accepted(self, user: WebUser, authenticator: Authenticator) -> bool:
+    async def is_accepted(self, user: WebUser) -> bool:
         """Return whether the cluster accepts the user's credentials, by authenticating to the first
         broker that responds.
 

@@ -146,7 +146,7 @@ def _decoded(text: bytes) -> bytes:
     return b64decode(text + b"=" * (-len(text) % 4), b"-_", validate=True)
 
 
-def _signed_claims(token: bytes, keys: IssuerKeys) -> dict[str, Any]:
+def signed_claims(token: bytes, keys: IssuerKeys) -> dict[str, Any]:
     """Verify the token's signature, and return its claims, which are not validated yet."""
     head, body, signature = map(_decoded, token.split(b"."))
     header = json.loads(head)
@@ -169,7 +169,7 @@ def check_token(token: bytes, keys: IssuerKeys, rules: TokenRules, wall_ms: int)
     if len(token) > TOKEN_BYTES_MAX:
         raise SaslFailed(f"a token of {len(token)} bytes exceeds the limit of {TOKEN_BYTES_MAX}")
     try:
-        claims = _signed_claims(token, keys)
+        claims = signed_claims(token, keys)
         # The time of issue does not limit a token, but the library would compare it with ours.
         checked = {name: each for name, each in claims.items() if name != "iat"}
         _claims(rules, wall_ms).validate(checked)

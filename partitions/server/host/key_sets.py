@@ -44,11 +44,12 @@ class _NoRedirects(HTTPRedirectHandler):
         return None
 
 
-def fetch(url: str) -> bytes:
-    """Download a URL, blocking. Failures raise OSError, HTTPException or ValueError."""
+def fetch(url: str, form: bytes | None = None, headers: dict[str, str] | None = None) -> bytes:
+    """Download a URL, or post `form` to it, blocking. Failures raise OSError, HTTPException or
+    ValueError."""
     parts, size = [], 0
     opener = build_opener(_NoRedirects, HTTPSHandler(context=system.client_context()))
-    with opener.open(Request(url, headers=HEADERS), timeout=STEP_S) as answer:
+    with opener.open(Request(url, form, HEADERS | (headers or {})), timeout=STEP_S) as answer:
         deadline = time.monotonic() + FETCH_S
         while part := _read(answer):
             parts.append(part)

@@ -135,8 +135,9 @@ async def produce(client: Client, topic: str, count: int, partition: int = 0) ->
 async def allow(
     client: Client, user: str, operation: AclOperation, kind: AclResourceType, name: str
 ) -> None:
-    """Add an ACL."""
-    about = (int(kind), name, int(PatternType.LITERAL), f"User:{user}", WILDCARD)
+    """Add an ACL for a user, or for `Group:name`."""
+    principal = user if user.startswith("Group:") else f"User:{user}"
+    about = (int(kind), name, int(PatternType.LITERAL), principal, WILDCARD)
     await acls.add(client, [Acl(*about, int(operation), int(AclPermission.ALLOW))])
 
 

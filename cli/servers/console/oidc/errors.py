@@ -1,0 +1,15 @@
+"""The failures of single sign-on. Their messages are for the user, and never contain a token."""
+
+from __future__ import annotations
+
+
+class SignOnFailed(Exception):
+    """The identity provider has refused a request, or its response cannot be accepted."""
+
+
+class ProviderUnavailable(SignOnFailed):
+    """The provider does not respond, or is overloaded. A retry may succeed."""
+
+
+class GrantRefused(SignOnFailed):
+    """The code or the refresh token is used, expired or revoked. Only a new login helps."""
