@@ -9,6 +9,7 @@ import tomllib
 
 import pytest
 
+from cli.commands.console import console
 from cli.container.settings import INTERNAL_FACTORS
 from cli.container.uninstall import _HEADLESS
 from cli.monitoring.alerts import as_yaml, rule_file
@@ -114,6 +115,40 @@ def test_the_registry_is_as_protected_as_the_brokers_and_none_of_their_pods():
     assert "--unsafe" not in found and "--tls-cert=/etc/quorate/tls/tls-combined.pem" in found
     assert "    - quorate-registry.default.svc\n" in found
     assert found.count("kind: NetworkPolicy") == 2
+
+
+def test_the_console_has_single_sign_on_and_no_credentials_of_the_cluster():
+    assert "quorate-console" not in template()
+    assert "needs logins.enabled" in template("console: {enabled: true}")
+    values = """
+        logins: {enabled: true}
+        tls: {enabled: true, existingSecret: brokers}
+        registry: {enabled: true}
+        networkPolicy: {enabled: true}
+        console:
+          enabled: true
+          url: https://tools.example:8443/kafka/
+          oidc: {issuer: "https://id.example", clientId: ui, existingSecret: sso, scopes: [a, b]}
+    """
+    assert "needs console.tlsSecret" in template(values)
+    flags = ["--set=console.tlsSecret=web", "--show-only=templates/console.yaml"]
+    assert "needs both" in template(values, *flags, "--set=console.oidc.clientId=")
+    found = template(values, *flags)
+    arguments = re.findall(r'- "?(--[^"\n]*)', found)
+    assert {name.partition("=")[0] for name in arguments} <= {
+        name for option in console.params for name in option.opts
+    }
+    assert set(arguments) >= {
+        *("--base-path=/kafka", "--allow-host=tools.example", "--oidc-issuer=https://id.example"),
+        *("--oidc-client-id=ui", "--oidc-scope=a", "--oidc-scope=b"),
+        "--oidc-redirect-url=https://tools.example:8443/kafka/oidc/callback",
+        "--oidc-client-secret-file=/etc/quorate/oidc/client-secret",
+    }
+    assert re.findall(r'secretName: "?(\w+)', found) == ["brokers", "web", "sso"]
+    assert 'key: "ca.crt"' in found and "--unsafe" not in found
+    for policy in ("networkpolicy", "registry"):
+        objects = template(values, flags[0], f"--show-only=templates/{policy}.yaml")
+        assert "app.kubernetes.io/name: quorate-console" in objects
 
 
 def test_the_rules_are_those_of_this_release():

@@ -74,6 +74,37 @@ registry:
     limits:
       memory: 1Gi
 
+# The web console at NAME-console:8080 (docs/use/console.md). It needs logins.enabled, and has one pod.
+console:
+  enabled: false
+  # Its address in browsers, such as https://tools.example/kafka. Route that to the Service with an
+  # Ingress of yours, which passes on the host and the path unchanged.
+  url: ""
+  # A Secret with tls.crt and tls.key, to serve HTTPS. Or set unsafeNoTls, if the Ingress ends TLS.
+  tlsSecret: ""
+  unsafeNoTls: false
+  readOnly: false
+  # For users who log in with a password.
+  mechanism: SCRAM-SHA-512
+  # Single sign-on. The brokers need OAUTHBEARER in `settings`: sasl.enabled.mechanisms and sasl.oauthbearer.*.
+  oidc:
+    issuer: ""
+    clientId: ""
+    # A Secret with the key client-secret. Empty: a public client.
+    existingSecret: ""
+    # Besides openid and profile, such as offline_access.
+    scopes: []
+  # If the provider has a private CA, mount its certificate, and name the file in SSL_CERT_FILE.
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  resources:
+    requests:
+      cpu: 100m
+      memory: 256Mi
+    limits:
+      memory: 1Gi
+
 persistence:
   # Empty: the default class. Its disks must really write on fsync. Neither value can be changed by
   # an upgrade.
@@ -141,10 +172,11 @@ podDisruptionBudget:
   maxUnavailable: 1
 
 networkPolicy:
-  # Only brokers reach the peer port. The two lists have NetworkPolicy peers; empty: everybody.
+  # Only brokers reach the peer port. The lists have NetworkPolicy peers; empty: everybody.
   enabled: false
   clientsFrom: []
   metricsFrom: []
+  consoleFrom: []
 
 metrics:
   # The prometheus.io annotations on pods.

@@ -23,6 +23,12 @@ spec:
         - podSelector:
             matchLabels: {{- include "quorate.registrySelector" . | nindent 14 }}
     {{- end }}
+    {{- if (.Values.console).enabled }}
+    - ports: [{port: 9092}, {port: 9644}]
+      from:
+        - podSelector:
+            matchLabels: {{- include "quorate.consoleSelector" . | nindent 14 }}
+    {{- end }}
     - ports: [{port: 9644}]
       {{- with .Values.networkPolicy.metricsFrom }}
       from: {{- toYaml . | nindent 8 }}
