@@ -44,6 +44,7 @@ class HealthCause(Enum):
     DISK_FILLING = "disk_filling"
     REQUEST_MEMORY = "requests_wait_for_memory"
     TWO_REPLICAS = "two_replicas"
+    BELOW_MINIMUM = "below_min_replication_factor"
     INTERNAL_TOPIC_UNREPLICATED = "internal_topic_unreplicated"
     TOO_FEW_VOTERS = "too_few_voters"
     COMPACTION_FAILS = "compaction_fails"
@@ -68,6 +69,7 @@ OF_LAYOUT = frozenset(
     {
         HealthCause.DISK_FILLING,
         HealthCause.TWO_REPLICAS,
+        HealthCause.BELOW_MINIMUM,
         HealthCause.INTERNAL_TOPIC_UNREPLICATED,
         HealthCause.TOO_FEW_VOTERS,
     }

@@ -43,7 +43,8 @@ def topic_for(client: Client, plan: BenchPlan) -> Iterator[BenchTopic]:
     try:
         with doing(f"creating topic {name}"):
             try:
-                complete(topics.create(client, name, plan.partitions, replicas, plan.configs))
+                sizes, is_default = (plan.partitions, replicas), not plan.replication_factor
+                complete(topics.create(client, name, *sizes, plan.configs, or_minimum=is_default))
             except ClientError as error:
                 # If the outcome is unknown, the topic may have been created and must be deleted.
                 may_exist = error.unknown

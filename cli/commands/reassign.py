@@ -160,6 +160,7 @@ def reassign(
     else:
         _require_existing(plan, there, with_brokers=moves)
     if moves:
+        run(target, balance.require_minimum, plan, there)
         run(target, balance.require_space, plan, there)
     if export:
         emit_json(to_document(plan))

@@ -120,11 +120,12 @@ def _own_registry(here: Container, target: Target) -> Iterator[Target]:
     The schemas that are registered with it are stored in the usual schemas topic, so registries
     that start later serve them too.
     """
+    factor = max(map(here.settings.integer, (INTERNAL_FACTORS[0], "min.replication.factor")))
     command = launcher.quorate(
         *("registry", "serve", "--listen=127.0.0.1:0", "--stop-with-stdin", "--output=json"),
         f"--bootstrap={target.servers}",
         f"--topic={here.settings.text('schema.registry.topic')}",
-        f"--replication-factor={here.settings.integer(INTERNAL_FACTORS[0])}",
+        f"--replication-factor={factor}",
     )
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdout is not None

@@ -178,8 +178,9 @@ MEANINGS: dict[ErrorCode, Meaning] = {
     ),
     ErrorCode.INVALID_REPLICATION_FACTOR: Meaning(
         "The replication factor is not between 1 and 7, or larger than the number of brokers, or "
-        "no majority of the replicas would be live.",
-        "Start more brokers, or use a smaller factor.",
+        "below `min.replication.factor`, or no majority of the replicas would be live.",
+        "Start more brokers, or use another factor. If there is a minimum, CreateTopics returns it "
+        "as the `replication_factor`.",
     ),
     ErrorCode.INVALID_REPLICA_ASSIGNMENT: Meaning(
         "A manual assignment has gaps, duplicates, unknown brokers or unequal lengths.",

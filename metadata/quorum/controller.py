@@ -16,6 +16,7 @@ from metadata.cluster import decisions as decide
 from metadata.cluster.acls import Acl
 from metadata.cluster.decisions import BrokerSessions, Capacity, TopicDefaults
 from metadata.cluster.decisions.lost_partitions import recreate_lost
+from metadata.cluster.decisions.minimum_replication import minimum_of
 from metadata.cluster.decisions.object_store_owner import set_owner_token
 from metadata.cluster.decisions.space import Sizes
 from metadata.cluster.decisions.tiering import is_tiered, store_url
@@ -281,11 +282,14 @@ class Controller:
         configs = {item["name"]: item["configs"] for item in items}
         order = TargetsFirst(configs, self._reactor.call_soon)
         create = partial(self._create_topic, order, arguments["validate_only"])
-        usual = self._settings.defaults().replication_factor
+        usual = max(self._settings.defaults().replication_factor, self._minimum_factor())
         factors = [item["replication_factor"] for item in items]
         factor = max([usual if each == -1 else each for each in factors], default=0)
         begin = partial(self._each, items, on_answer, partial(self._run_item, create))
         self._when_started(factor, self._reactor.now_us() + STARTING_US, begin)
+
+    def _minimum_factor(self) -> int:
+        return minimum_of(self._settings.layers())
 
     async def _create_topic(
         self, order: TargetsFirst, validate_only: bool, item: Mapping[str, Any]
@@ -421,7 +425,13 @@ class Controller:
                 failed(_DEPOSED)
                 return
             self.pending_operations.decide(
-                partial(decide.reassign_all, moves=some, full=self.disks.full, sizes=sizes),
+                partial(
+                    decide.reassign_all,
+                    moves=some,
+                    full=self.disks.full,
+                    sizes=sizes,
+                    minimum=self._minimum_factor(),
+                ),
                 partial(settled, partial(_tell_errors, outcomes, start)),
                 failed,
             )

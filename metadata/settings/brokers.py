@@ -515,6 +515,8 @@ STORED_DATA: tuple[ConfigDef, ...] = (
     ),
 )
 
+MIN_REPLICATION_FACTOR = "min.replication.factor"
+
 TOPICS_LIVES: tuple[ConfigDef, ...] = (
     ConfigDef(
         "auto.create.topics.enable",
@@ -539,6 +541,16 @@ TOPICS_LIVES: tuple[ConfigDef, ...] = (
         "Default number of replicas of new topics.",
         dynamic=True,
         kafka_note="At most 7, so that the largest topic fits in one metadata entry.",
+    ),
+    ConfigDef(
+        MIN_REPLICATION_FACTOR,
+        int32(1, low=1, high=7),
+        "Refuse new topics with fewer replicas, and reassignments that shrink a partition to "
+        "fewer. It also raises a lower default.replication.factor. Internal topics are exempt. Use "
+        "the same value on all brokers.",
+        dynamic=True,
+        kafka=False,
+        side_effects=True,
     ),
 )
 

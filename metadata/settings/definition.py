@@ -334,8 +334,8 @@ class ConfigDef:
     """False if restores and mirrors leave the setting out, because it records the topic's own
     past."""
     side_effects: bool = False
-    """True if the setting makes a cluster contact other systems, or move or delete something.
-    Restores and mirrors only copy such a setting on request."""
+    """True if the setting makes a cluster contact other systems, move or delete something, or
+    refuse the copied topics. Restores and mirrors only copy such a setting on request."""
     permissions: tuple[SettingPermission, ...] = ()
     """What a client needs besides the permission to create or change the topic or group, because
     the setting makes brokers read or write other data on its behalf."""

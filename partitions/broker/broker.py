@@ -71,6 +71,7 @@ from partitions.ops.warnings import (
     of_idle_delays,
     of_links,
     of_lost_appends,
+    of_minimum_replication,
     of_moves,
     of_refusals,
     of_request_memory,
@@ -575,7 +576,12 @@ class Broker:
             return []
         image = self.metadata.image
         schemas_topic = self.services.for_data.settings.schemas_topic
-        return [*of_two_replicas(image), *of_grown_cluster(image, schemas_topic)]
+        minimum = self.live.integer("min.replication.factor")
+        return [
+            *of_two_replicas(image),
+            *of_minimum_replication(image, minimum),
+            *of_grown_cluster(image, schemas_topic),
+        ]
 
     def _filling(self) -> list[HealthWarning]:
         try:

@@ -26,12 +26,45 @@ async def create(
     *,
     exist_ok: bool = False,
     validate_only: bool = False,
+    or_minimum: bool = False,
 ) -> None:
-    """Create a topic. -1 for `partitions` or `replication_factor` means the cluster's default."""
+    """Create a topic. -1 for `partitions` or `replication_factor` means the cluster's default.
+
+    With `or_minimum`, a factor below the cluster's `min.replication.factor` is raised to it. That
+    is for factors that a tool has chosen, and not its user.
+    """
     request = _creation(client, [name], partitions, replication_factor, configs or {})
     request.validate_only = validate_only
     accept = [ErrorCode.TOPIC_ALREADY_EXISTS] if exist_ok else []
-    await client.request(CONTROLLER, request, accept=accept, idempotent=exist_ok or validate_only)
+    if or_minimum:
+        await request_with_minimum(client, request, accept, idempotent=exist_ok or validate_only)
+    else:
+        await client.request(
+            CONTROLLER, request, accept=accept, idempotent=exist_ok or validate_only
+        )
+
+
+async def request_with_minimum(
+    client: Client,
+    request: wire.create_topics.CreateTopicsRequest,
+    accept: Sequence[ErrorCode],
+    *,
+    idempotent: bool,
+) -> wire.create_topics.CreateTopicsResponse:
+    """Send a request for one topic. If its replication factor is refused, raise the factor in
+    `request` to the cluster's minimum, and send it again.
+
+    The refusal has the minimum, so the user needs no permission to read the cluster's settings.
+    """
+    refused = ErrorCode.INVALID_REPLICATION_FACTOR
+    response = await client.request(
+        CONTROLLER, request, accept=[*accept, refused], idempotent=idempotent
+    )
+    (topic,), (result,) = request.topics, response.topics
+    if result.error_code != refused:
+        return response
+    topic.replication_factor = max(topic.replication_factor, result.replication_factor)
+    return await client.request(CONTROLLER, request, accept=accept, idempotent=idempotent)
 
 
 async def create_all(

@@ -3,7 +3,7 @@ report."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from functools import partial
 from heapq import nsmallest
@@ -11,6 +11,7 @@ from heapq import nsmallest
 from metadata.cluster.image import MetadataImage, Topic
 from metadata.cluster.reconciling.situation import DiskState
 from metadata.cluster.records import OperationKind
+from metadata.input.partition_names import shortened
 from metadata.input.text import shell_word
 from metadata.settings.internal_topics import INTERNAL_TOPICS
 from metadata.settings.workers import ID_DISTANCE
@@ -167,6 +168,28 @@ def of_two_replicas(image: MetadataImage) -> Iterator[HealthWarning]:
     if topics:
         text = partial(two_replicas_text, topics)
         yield HealthWarning(HealthCause.TWO_REPLICAS, text(), reworded=text)
+
+
+def of_minimum_replication(image: MetadataImage, minimum: int) -> Iterator[HealthWarning]:
+    """Count the topics that have fewer replicas than `min.replication.factor` now asks for."""
+    topics = sorted(
+        topic.name
+        for topic in (image.topics.values() if minimum > 1 else ())
+        if topic.name not in INTERNAL_TOPICS
+        and any(image.wanted_replicas(each) < minimum for each in topic.partitions)
+    )
+
+    def text(allows: Callable[[str], bool]) -> str:
+        known = [name for name in topics if allows(name)]
+        count = "1 topic has" if len(topics) == 1 else f"{len(topics)} topics have"
+        return (
+            f"{count} fewer replicas than min.replication.factor={minimum}: "
+            f"{shortened(known, len(topics) - len(known), 'topic')}; "
+            f"`quorate topic reassign TOPIC --replication-factor {minimum}` adds the rest"
+        )
+
+    if topics:
+        yield HealthWarning(HealthCause.BELOW_MINIMUM, text(lambda _: True), reworded=text)
 
 
 def of_grown_cluster(image: MetadataImage, schemas_topic: str) -> Iterator[HealthWarning]:

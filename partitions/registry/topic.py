@@ -25,8 +25,10 @@ async def prepare(client: Client, topic: str, replicas: int | None = None) -> fl
     """
     (found,) = (await client.metadata([topic])).topics
     if found.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-        replicas = replicas or min(REPLICAS, await _brokers(client))
-        await topics.create(client, topic, 1, replicas, CONFIGS, exist_ok=True)
+        factor = replicas or min(REPLICAS, await _brokers(client))
+        await topics.create(
+            client, topic, 1, factor, CONFIGS, exist_ok=True, or_minimum=not replicas
+        )
     elif found.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
         raise ClientError.of(
             found.error_code, f"this user may not use the topic {topic}: it needs READ"

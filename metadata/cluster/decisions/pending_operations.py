@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from metadata.cluster.decisions.balance import Nodes
 from metadata.cluster.decisions.decision import Decision
+from metadata.cluster.decisions.minimum_replication import check_reassignment
 from metadata.cluster.decisions.partitions import reassign, require_partition
 from metadata.cluster.decisions.space import Sizes, Space
 from metadata.cluster.decisions.topics import DRAIN, is_draining, require_topic
@@ -116,9 +117,14 @@ def reassign_all(
     moves: Sequence[tuple[str, int, Nodes | None]],
     full: Collection[int] = (),
     sizes: Sizes | None = None,
+    minimum: int = 1,
 ) -> Decision[list[MetadataError | None]]:
     """Start or cancel an operator's reassignments in one entry. The result has an error or None for
-    each. `full` has the brokers whose disks are full."""
+    each. `full` has the brokers whose disks are full.
+
+    `minimum` is `min.replication.factor`. It does not apply to cancellations, nor to the
+    controller's own moves, which remove a damaged replica before they replace it.
+    """
     records: list[Record] = []
     errors: list[MetadataError | None] = []
     space = Space(image, full, sizes)
@@ -126,6 +132,8 @@ def reassign_all(
         try:
             assigned = reassign(image, topic, number, nodes).records
             partition = require_topic(image, topic).partitions[number]
+            if nodes is not None:
+                check_reassignment(topic, image.wanted_replicas(partition), len(nodes), minimum)
             space.take(partition, nodes or ())
             records += [*assigned, *_replaced(image, partition, nodes)]
             errors.append(None)

@@ -16,6 +16,7 @@ from metadata.cluster.decisions.delays import (
     target_of,
 )
 from metadata.cluster.decisions.kinds import check_kind, check_registry
+from metadata.cluster.decisions.minimum_replication import check_new_topic, minimum_of
 from metadata.cluster.decisions.placement import PlacementCandidate, Replicas, extend, place
 from metadata.cluster.decisions.tiering import require_tiering_level, tier_topic
 from metadata.cluster.errors import ErrorCode, MetadataError
@@ -25,6 +26,7 @@ from metadata.cluster.feature_levels import (
     DELAY_TOPICS,
     IMPORTS,
     KAFKAS_VALUES,
+    MINIMUM_REPLICATION,
     PENDING_OPERATIONS,
     SAN_CHANGES,
     SCHEMA_CHECKS,
@@ -43,6 +45,7 @@ from metadata.cluster.records import (
     TopicCreated,
     TopicDeleted,
 )
+from metadata.settings.brokers import MIN_REPLICATION_FACTOR
 from metadata.settings.consistency import topic_inconsistency
 from metadata.settings.definition import ConfigDef
 from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
@@ -142,6 +145,10 @@ def create_topic(
     of_store = tier_topic(image, request.name, None, configs, broker)
     if (target := target_of(image, configs)) is not None:
         defaults = defaults._replace(partitions=len(target.partitions))
+    minimum = minimum_of(broker)
+    if request.name not in INTERNAL_TOPICS:
+        defaults = defaults._replace(replication_factor=max(defaults.replication_factor, minimum))
+    check_new_topic(request.name, _factor(request, defaults), minimum, len(image.brokers))
     if request.name in INTERNAL_TOPICS and full and not _can_avoid(image, request, defaults, full):
         full = ()  # Coordinators may use a disk's reserve: a full disk must not stop consumers.
     layout = _layout(image, request, defaults, full)
@@ -447,6 +454,8 @@ def require_readable(
         require_level(image, IMPORTS, "topics that are filled from a backup or another cluster")
     if configs.get("ssl.allow.san.changes") is not None:
         require_level(image, SAN_CHANGES, "changes of ssl.allow.san.changes without a restart")
+    if configs.get(MIN_REPLICATION_FACTOR) is not None:
+        require_level(image, MINIMUM_REPLICATION, f"dynamic values of {MIN_REPLICATION_FACTOR}")
     require_tiering_level(image, configs)
     _require_space_level(image, configs)
     if "" in policies:
@@ -459,6 +468,17 @@ def require_readable(
 def _require_space_level(image: MetadataImage, configs: Mapping[str, str | None]) -> None:
     if any(configs.get(name) is not None for name in _SPACE_SETTINGS):
         require_level(image, PENDING_OPERATIONS, "dynamic settings for balancing disk space")
+
+
+def _factor(request: NewTopic, defaults: TopicDefaults) -> int:
+    """Return the replication factor that a request asks for, without validating it."""
+    if request.assignments:
+        return min(map(len, request.assignments.values()))
+    return (
+        defaults.replication_factor
+        if request.replication_factor == -1
+        else request.replication_factor
+    )
 
 
 def _layout(

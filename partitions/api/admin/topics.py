@@ -16,6 +16,7 @@ from metadata.cluster.decisions.topics import PARTITIONS_PER_REQUEST_MAX
 from metadata.cluster.image import Topic
 from metadata.quorum.controller_operations import CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS
 from metadata.settings import ConfigSource
+from metadata.settings.brokers import MIN_REPLICATION_FACTOR
 from metadata.settings.kinds import FILLING, state_of
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
@@ -63,7 +64,16 @@ def create(
         request.timeout,
         lambda answer, values: _show_created(services, context, answer, values, given[answer.name]),
         Mutations(partial(_created, services), 6),
+        partial(_show_minimum, services),
     )
+
+
+def _show_minimum(services: AdminServices, answer: create_topics.CreatableTopicResult) -> None:
+    """Put the cluster's minimum, if it has one, into the refusal of a replication factor."""
+    if answer.error_code == ErrorCode.INVALID_REPLICATION_FACTOR:
+        minimum = int(services.configs.of_broker()[MIN_REPLICATION_FACTOR].text or 1)
+        if minimum > 1:
+            answer.replication_factor = minimum
 
 
 def _check_create(

@@ -99,7 +99,7 @@ class Mutations(NamedTuple):
 class ControllerCall(CancellablePending[R], Generic[A, R]):
     """The pending response to a forwarded request, until the controller's reply or the timeout."""
 
-    __slots__ = ("_body", "_items", "_record", "_show", "_timeout")
+    __slots__ = ("_body", "_items", "_record", "_show", "_show_error", "_timeout")
 
     def __init__(
         self,
@@ -109,8 +109,10 @@ class ControllerCall(CancellablePending[R], Generic[A, R]):
         record: Callable[[ControllerReply], None],
         timeouts: Timeouts,
         when_us: int,
+        show_error: Callable[[A], None] | None = None,
     ) -> None:
         super().__init__()
+        self._show_error = show_error
         self._record = record
         self._body = body
         self._items = items
@@ -155,6 +157,8 @@ class ControllerCall(CancellablePending[R], Generic[A, R]):
         for answer, outcome in zip(self._items.open, reply.items, strict=True):
             if outcome.error is not ErrorCode.NONE:
                 fail(answer, outcome.error, outcome.message)
+                if self._show_error is not None:
+                    self._show_error(answer)
             elif self._show is not None:
                 self._show(answer, outcome.values)
         return self._body
@@ -189,10 +193,11 @@ class ControllerCalls:
         timeout_ms: int,
         show: Show[A] | None = None,
         mutations: Mutations | None = None,
+        show_error: Callable[[A], None] | None = None,
     ) -> Answer[R]:
         """Send the `items` of an admin request (such as its topics or ACLs) to the controller, and
         respond with `body` once their results are filled in. If no item is to be forwarded, respond
-        at once."""
+        at once. `show_error` adds to the result of an item that the controller has refused."""
         if not items.asked:
             return body
         is_trial = extra.get("validate_only")
@@ -211,7 +216,7 @@ class ControllerCalls:
             replied = guarded(context, call.replied)
             self.controller.call(operation, {"items": items.asked, **extra}, replied, due_us)
 
-        call = ControllerCall(body, items, show, record, self.timeouts, when_us)
+        call = ControllerCall(body, items, show, record, self.timeouts, when_us, show_error)
         if mutations is None or is_trial or self.mutation_quota(context) is None:
             ask()
         else:

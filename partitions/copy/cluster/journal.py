@@ -140,7 +140,9 @@ class MirrorJournal:
         try:
             with self._unless_denied():
                 replicas = min(REPLICAS, brokers)
-                await topics.create(client, JOURNAL, 1, replicas, _SETTINGS, exist_ok=True)
+                await topics.create(
+                    client, JOURNAL, 1, replicas, _SETTINGS, exist_ok=True, or_minimum=True
+                )
         except ClientError as error:
             text = f"a mirror needs the topic {JOURNAL} in its target: {error.reason}"
             raise CopyUnavailable(text) from error

@@ -92,6 +92,8 @@ class ClusterTarget:
         """Each way in which the target differs from the source, by its message."""
         self._client = client
         self._replication_factor = replication_factor
+        self._minimum_factor = 1
+        """The target's `min.replication.factor`, which `defaults` finds out."""
         self._restore = restore
         self.state = StateWriter(
             client, journal, acting=acting, differs=self.differs, in_use=in_use
@@ -245,7 +247,8 @@ class ClusterTarget:
             topics=[trial], timeout=self._client.broker_timeout_ms, validate_only=True
         )
         accept = [ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.TOPIC_ALREADY_EXISTS]
-        response = await self._client.request(CONTROLLER, request, accept=accept, idempotent=True)
+        response = await topics.request_with_minimum(self._client, request, accept, idempotent=True)
+        self._minimum_factor = trial.replication_factor
         entries = [entry for topic in response.topics for entry in topic.configs or ()]
         describe = wire.describe_cluster.DescribeClusterRequest(include_fenced_brokers=True)
         brokers = len((await self._client.request(CONTROLLER, describe)).brokers)
@@ -258,7 +261,7 @@ class ClusterTarget:
 
     def replicas_of(self, topic: SourceTopic, brokers: int) -> int:
         """Return the replication factor for a topic's copy: the requested one, or else the
-        source's, limited to the number of brokers."""
+        source's, limited to the number of brokers and raised to the target's minimum."""
         if self._replication_factor is not None:
             return self._replication_factor
         if topic.replication_factor > brokers:
@@ -266,7 +269,7 @@ class ClusterTarget:
             self.differs(
                 difference(FindingKind.FEWER_REPLICAS, topic.name, replicas=brokers, wanted=wanted)
             )
-        return min(topic.replication_factor, brokers)
+        return max(min(topic.replication_factor, brokers), self._minimum_factor)
 
     async def create(
         self,

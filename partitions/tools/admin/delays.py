@@ -223,6 +223,10 @@ async def create(
                     f"permission DESCRIBE_CONFIGS on the topic {target}"
                 )
             return DelayTopic(name, len(parts), target, len(parts)), True
+        if error.code is ErrorCode.INVALID_REPLICATION_FACTOR:
+            # The target may be older than the cluster's minimum replication factor.
+            await topics.create(client, name, len(parts), replicas, own, or_minimum=True)
+            return DelayTopic(name, len(parts), target, len(parts)), True
         if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
             raise error
     there = [

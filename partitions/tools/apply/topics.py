@@ -128,10 +128,11 @@ class TopicComparison:
         client, name = self._client, topic.name
         config = {**topic.initial, **topic.defaults, **topic.config}
         factor = 1 if topic.target else topic.replication_factor
-        create = partial(topics.create, client, name, count, factor, config, exist_ok=True)
+        request = partial(topics.create, client, name, exist_ok=True, or_minimum=bool(topic.target))
+        create = partial(request, count, factor, config)
         if topic.target in self._present:
             bound = config | {DELAY_TARGET: topic.target}
-            complete(topics.create(client, name, -1, 1, bound, exist_ok=True, validate_only=True))
+            complete(request(-1, 1, bound, validate_only=True))
         else:
             complete(create(validate_only=True))
         rows = [Difference("topic", name, "create", "partitions", None, _number(count))]

@@ -41,6 +41,7 @@ OURS = (
     "log.dirs.sync.",
     "log.index.cache.",
     "log.scrub.",
+    "min.replication.",
     "peer.",
     "raft.",
     "remote.log.reader.cache.",

@@ -16,6 +16,9 @@ from metadata.cluster.decisions.balance import (
     has_majority,
     resize,
 )
+from metadata.cluster.decisions.minimum_replication import check_reassignment
+from metadata.cluster.errors import MetadataError
+from metadata.settings.brokers import MIN_REPLICATION_FACTOR
 from partitions.client import Address, Client, ClientError
 from partitions.tools.admin import log_dirs
 from partitions.tools.admin.broker_views import ASK_S, DRAINING, own_settings
@@ -47,6 +50,8 @@ class Seen(NamedTuple):
     available_bytes: int | None = None
     """Free disk space beyond the reserve that the broker needs to accept writes; None if it does
     not report that."""
+    minimum_factor: int = 1
+    """Its `min.replication.factor`."""
 
 
 def situation(
@@ -140,6 +145,20 @@ async def _with_faults(
     return found
 
 
+async def require_minimum(
+    client: Client, plan: Mapping[TopicAndPartition, Sequence[int]], there: ClusterLayout
+) -> None:
+    """Fail if the controller would refuse a part of the plan for `min.replication.factor`."""
+    shrinking = [at for at in sorted(plan) if len(plan[at]) < len(there.replicas[at])]
+    seen = await ask_all(client) if shrinking else {}
+    minimum = min([each.minimum_factor for each in seen.values()], default=1)
+    for at in shrinking:
+        try:
+            check_reassignment(at[0], len(there.replicas[at]), len(plan[at]), minimum)
+        except MetadataError as error:
+            raise Failed(f"{at[0]}-{at[1]}: {error.message}; nothing was moved") from None
+
+
 async def require_space(
     client: Client, plan: Mapping[TopicAndPartition, Sequence[int]], there: ClusterLayout
 ) -> None:
@@ -198,12 +217,14 @@ async def ask_all(client: Client) -> dict[int, Seen]:
     async def ask(single: Client, address: Address) -> Seen:
         answer = await log_dirs.ask(single, address)
         nodes = [node for node in addresses if addresses[node] == address]
-        own = await own_settings(single, address, nodes, (DRAINING, _FREE_MIN, _WAL_SEGMENT))
+        keys = DRAINING, _FREE_MIN, _WAL_SEGMENT, MIN_REPLICATION_FACTOR
+        own = await own_settings(single, address, nodes, keys)
         free = log_dirs.row(nodes[0], address, answer, set())["free_bytes"]
         minimum = max(int(own.get(_FREE_MIN) or 0), 2 * int(own.get(_WAL_SEGMENT) or 0))
         # A disk that was full only takes writes again at an eighth above its minimum.
         available = None if free is None else free - minimum - minimum // 8
-        return Seen(own.get(DRAINING) == "true", log_dirs.sizes(answer), available)
+        factor = int(own.get(MIN_REPLICATION_FACTOR) or 1)
+        return Seen(own.get(DRAINING) == "true", log_dirs.sizes(answer), available, factor)
 
     answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), ask)
     return {node: each for node, each in answers.items() if not isinstance(each, ClientError)}

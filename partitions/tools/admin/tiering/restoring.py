@@ -88,13 +88,15 @@ async def create(
             f"{STORED_BYTES_MAX:,}. Nothing was changed"
         )
     with doing(f"creating topic {name!r}"):
-        if replication_factor < 0:
+        if is_default := replication_factor < 0:
             replication_factor = await _replicas(client)
         if await _has_level(client, TIERING_UPKEEP):
             settings[RESTORE_INTO] = name
         sizes = source.partition_count, replication_factor
         try:
-            await topics.create(client, name, *sizes, settings, validate_only=validate_only)
+            await topics.create(
+                client, name, *sizes, settings, validate_only=validate_only, or_minimum=is_default
+            )
         except ClientError as error:
             if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
                 raise
