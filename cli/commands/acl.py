@@ -20,6 +20,7 @@ from cli.shared_options import (
 )
 from cli.terminal.output import emit_rows, note
 from metadata.cluster.acls import (
+    GROUP_PREFIX,
     MATCH,
     Acl,
     AclFilter,
@@ -174,7 +175,7 @@ _OPTIONS: Final = (
 @output_option
 @target_options
 def create(principal: str, output: str, target: Target, **options: Any) -> None:
-    """Allow or deny something to PRINCIPAL: a user, or `everybody`.
+    """Allow or deny something to PRINCIPAL: a user, `Group:NAME`, or `everybody`.
 
     Names are literal unless you give --prefix, and `*` means all. ACLs take effect at once on all
     brokers.
@@ -182,6 +183,7 @@ def create(principal: str, output: str, target: Target, **options: Any) -> None:
     \b
     quorate acl create alice --produce orders
     quorate acl create reports --consume sales. --group reports. --prefix
+    quorate acl create Group:sales --consume sales. --group sales. --prefix
     quorate acl create ops --operation all --cluster
     quorate acl create everybody --deny --produce orders --host 10.0.0.9
     """
@@ -191,6 +193,7 @@ def create(principal: str, output: str, target: Target, **options: Any) -> None:
     new = _acls(principal, **options)
     run(target, acls.add, new)
     _show(output, new)
+    _warn_of_groups(principal, target)
     permissions = options["permissions"]
     read = any(each.operation == "read" and each.kind == "TOPIC" for each in permissions)
     if read and not options["deny"] and not any(each.kind == "GROUP" for each in permissions):
@@ -208,6 +211,9 @@ def delete(principal: str, dry_run: bool, output: str, target: Target, **options
 
     With options that name permissions, it deletes the ACLs that `quorate acl create` makes from the
     same options. Without them, it deletes every ACL of PRINCIPAL.
+
+    `Group:NAME` also finds the ACLs that releases before 0.10.0 stored for it, as
+    `User:Group:NAME`. Give that name to delete only those.
     """
     from partitions.tools.admin.connecting import run
     from partitions.tools.security import acls
@@ -217,6 +223,7 @@ def delete(principal: str, dry_run: bool, output: str, target: Target, **options
     )
     named = _acls(principal, **options) if is_narrowed else []
     wanted = [AclFilter(*each) for each in named] or [AclFilter(principal=_principal(principal))]
+    wanted = _with_former_spelling(wanted)
     if dry_run:
         removed = run(target, acls.matching, wanted)
     else:
@@ -227,7 +234,7 @@ def delete(principal: str, dry_run: bool, output: str, target: Target, **options
 
 
 @acl.command("list", epilog="Example: quorate acl list --topic orders")
-@click.option("--principal", help="Only the ACLs for a user, or for `everybody`.")
+@click.option("--principal", help="Only the ACLs for a user, `Group:NAME`, or `everybody`.")
 @click.option(
     "--topic", shell_complete=complete_topics, help="Only the ACLs that apply to this topic."
 )
@@ -249,13 +256,34 @@ def list_(
     wanted = AclFilter() if name is None else AclFilter(kind, name, MATCH)
     if principal is not None:
         wanted = wanted._replace(principal=_principal(principal))
-    _show(output, run(target, acls.listed, wanted))
+    _show(output, run(target, acls.matching, _with_former_spelling([wanted])))
 
 
 def _principal(text: str) -> str:
     if text.casefold() == EVERYBODY:
         return "User:*"
-    return text if text.startswith("User:") else f"User:{text}"
+    return text if text.startswith(("User:", GROUP_PREFIX)) else f"User:{text}"
+
+
+def _with_former_spelling(wanted: list[AclFilter]) -> list[AclFilter]:
+    """Add a filter for `User:Group:x` to each one for `Group:x`, which used to be stored so."""
+    return wanted + [
+        each._replace(principal=f"User:{each.principal}")
+        for each in wanted
+        if (each.principal or "").startswith(GROUP_PREFIX)
+    ]
+
+
+def _warn_of_groups(principal: str, target: Target) -> None:
+    """Warn if the new ACLs of what looks like a group do not apply to its members."""
+    if principal == f"{GROUP_PREFIX}*":
+        note("quorate: warning: groups have no wildcard; `everybody` means all users")
+    elif principal.startswith(GROUP_PREFIX):
+        from partitions.tools.security.collector import warn_of_ignored_groups
+
+        warn_of_ignored_groups(target, [principal])
+    elif principal.casefold().startswith(GROUP_PREFIX.casefold()):
+        note(f"quorate: warning: {principal} names a user; a group begins with {GROUP_PREFIX}")
 
 
 def _acls(

@@ -184,11 +184,13 @@ def status(output: str, pair: Pair) -> None:
     `quorate mirror promote --dry-run` to check that the clusters are equal.
     """
     from cli.copying import mirrors, running
+    from partitions.tools.security.collector import warn_of_ignored_groups
 
     found, differences = running.run(partial(mirrors.compare, pair))
     emit_rows(output, [each._asdict() for each in found.partitions], COLUMNS)
     _tell(found.comparison.notices, output)
     _tell(list(dict.fromkeys(differences + found.comparison.differences)), output)
+    warn_of_ignored_groups(pair.target)
     if stopped := {each.topic for each in found.partitions if each.reason}:
         raise Failed(
             f"{len(stopped)} topic(s) are stopped",
@@ -240,6 +242,7 @@ def promote(
     4 if the source is still in use or differs after --wait. In these cases nothing is opened.
     """
     from cli.copying import mirrors, running
+    from partitions.tools.security.collector import warn_of_ignored_groups
 
     if pair.source is None and not force:
         raise Invalid("give the source's address with --from", "if it is lost, use --force")
@@ -259,6 +262,7 @@ def promote(
         emit_rows(output, rows, COLUMNS)
     _tell(done.notices, output, shows_all=done.is_open)  # The command cannot be repeated then.
     _tell(done.obstacles, output)
+    warn_of_ignored_groups(pair.target)
     if not done.obstacles:
         return
     if done.is_open:

@@ -13,6 +13,8 @@ ANY: Final = 1
 MATCH: Final = 2
 """As a filter's pattern type, this selects every ACL that applies to the named resource, whether
 its pattern is literal, a prefix or the wildcard."""
+GROUP_PREFIX: Final = "Group:"
+"""An ACL for a group of users has a principal that begins with this."""
 WILDCARD: Final = "*"
 """The wildcard stands for all resources of a type as a literal name, and for all hosts as a
 host."""

@@ -12,13 +12,24 @@ from bisect import bisect_left
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
-from metadata.cluster.acls import WILDCARD, AclPermission, AclResourceType, PatternType
+from metadata.cluster.acls import (
+    GROUP_PREFIX,
+    WILDCARD,
+    AclPermission,
+    AclResourceType,
+    PatternType,
+)
 from partitions.copy import entries
 from partitions.copy.entries import ClusterEntry, Made
 from partitions.copy.model import AclBinding, CopiedUser, CopySubject, Quota
 
 _EVERYBODY: Final = f"User:{WILDCARD}"
 _SETTINGS: Final = (CopySubject.SETTING, CopySubject.GROUP_SETTING, CopySubject.QUOTA)
+
+
+def _may_be_anybody(principal: str) -> bool:
+    """Return whether a principal is everybody, or a group, whose members no cluster knows."""
+    return principal == _EVERYBODY or principal.startswith(GROUP_PREFIX)
 
 
 class InUse:
@@ -46,11 +57,12 @@ class InUse:
         matching = [(acl, topic) for acl in acls if (topic := self._matched_by(acl))]
         self._principals = {acl.principal: topic for acl, topic in matching}
         """Maps each principal that an ACL of a promoted topic names to one such topic."""
-        allowed = {
-            r.principal: topic for r, topic in matching if r.permission == AclPermission.ALLOW
-        }
-        self._open_to_all = allowed.get(_EVERYBODY)
-        """A promoted topic that an ACL opens to every user, or None."""
+        wide = [(acl, topic) for acl, topic in matching if _may_be_anybody(acl.principal)]
+        self._for_all = next((topic for _, topic in wide), None)
+        """A promoted topic with an ACL that may apply to any user, or None."""
+        allowed = (topic for acl, topic in wide if acl.permission == AclPermission.ALLOW)
+        self._open_to_all = next(allowed, None)
+        """A promoted topic that an ACL may open to any user, or None."""
 
     def kept(
         self,
@@ -92,9 +104,9 @@ class InUse:
             case AclBinding() if not is_present and thing.permission == AclPermission.ALLOW:
                 return None
             case AclBinding():  # Clients also need their groups and transactional ids.
-                if thing.principal == _EVERYBODY and self._principals:
+                if _may_be_anybody(thing.principal) and self._principals:
                     return any_topic
-                return self._principals.get(thing.principal) or self._principals.get(_EVERYBODY)
+                return self._principals.get(thing.principal) or self._for_all
             case CopiedUser() if is_new:
                 return self._principals.get(f"User:{thing.user}") or self._open_to_all
             case Quota() if is_new and all(name is not None for _, name in thing.entity):

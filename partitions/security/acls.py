@@ -22,11 +22,18 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from metadata.cluster.acls import WILDCARD, Acl, AclPermission, Network, PatternType, network_of
+from metadata.cluster.acls import (
+    GROUP_PREFIX,
+    WILDCARD,
+    Acl,
+    AclPermission,
+    Network,
+    PatternType,
+    network_of,
+)
 from partitions.security.authorizer import Caller, Operation, Principal, Resource, ResourceKind
 
 EVERYBODY: Final = "User:*"
-GROUP_PREFIX: Final = "Group:"
 DECISIONS_MAX: Final = 20_000
 """The cache of authorization results is cleared when it exceeds this many entries, because clients
 choose the resource names in it and could make it grow without bound."""

@@ -139,6 +139,7 @@ def restore(
     from partitions.copy.backup.plan import RestoreSelection
     from partitions.copy.backup.restore import RestoreOptions
     from partitions.copy.findings import summary
+    from partitions.tools.security.collector import warn_of_ignored_groups
 
     choice = RestoreSelection(
         topics=_names(topics), time_ms=time_ms, all_records=all_records, skips_damage=skip_damaged
@@ -162,6 +163,8 @@ def restore(
         note(line)
     if dry_run:
         note("quorate: dry run: nothing was changed")
+    elif done["rules"]:
+        warn_of_ignored_groups(target)
     if done["faults"]:
         raise Failed(
             "records are missing, so the topics still refuse producers",

@@ -5,26 +5,30 @@ from __future__ import annotations
 import ssl
 from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from datetime import UTC, datetime
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
-from metadata.cluster.acls import Acl, AclFilter
+from metadata.cluster.acls import GROUP_PREFIX, Acl, AclFilter
 from metadata.settings import BROKER_CONFIGS, BrokerSettings, ConfigType, broker_definition
 from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import ADMIN, ETCD, STORE, TLS_PROTOCOLS
 from metadata.settings.security import LISTENER_PREFIX
 from partitions import wire
-from partitions.client import Client, NodeDestination, configs, visibility
+from partitions.client import Client, ClientError, NodeDestination, configs, visibility
 from partitions.client.dialing import dial, reason_of
 from partitions.tools.admin import delays
+from partitions.tools.admin.cluster_description import levels
 from partitions.tools.admin.configs import SOURCES
-from partitions.tools.admin.connecting import doing
+from partitions.tools.admin.connecting import doing, run
+from partitions.tools.errors import Failed
 from partitions.tools.notices import note
 from partitions.tools.security.acls import AUTHORIZER, described, listed
 from partitions.tools.security.facts import AllowingAcl, BrokerFacts, Facts
+from partitions.tools.security.groups import WhyIgnored, why_ignored
 from partitions.tools.security.users import credentials
-from partitions.tools.target import step_s
+from partitions.tools.target import Target, step_s
 from partitions.tools.words import counted
 from raftlog.addresses import Address, join
 from raftlog.engine.network.certificates import Certificate, parse_certificate
@@ -52,11 +56,14 @@ async def collect(client: Client) -> Facts:
     authorizes = any(each.values[AUTHORIZER] for each in settings.values())
     if authorizes:
         await _tell_of_delay_topics(client)
+    acls = await listed(client, AclFilter()) if authorizes else []
     return Facts(
         datetime.now(UTC),
         {node: BrokerFacts(each, certificates[node]) for node, each in settings.items()},
-        tuple(_allowing(await listed(client, AclFilter()))) if authorizes else (),
+        tuple(_allowing(acls)),
         {user: min(found.values()) for user, found in (await credentials(client)).items()},
+        tuple(sorted({acl.principal for acl in acls})),
+        await _level(client),
     )
 
 
@@ -73,6 +80,38 @@ async def _tell_of_delay_topics(client: Client) -> None:
                 "quorate: there may be more delay topics: you lack the permission DESCRIBE on "
                 + counted(count, "topic")
             )
+
+
+async def ignored_groups(client: Client, principals: Iterable[str] | None = None) -> list[str]:
+    """Return warnings if some of the `principals` are groups, whose ACLs the cluster ignores. None
+    stands for the principals of all its ACLs.
+
+    The warnings follow a change that has succeeded, so what cannot be read is left out.
+    """
+    reasons: list[WhyIgnored] = []
+    with suppress(ClientError, Failed):
+        if principals is None:
+            principals = [acl.principal for acl in await listed(client, AclFilter())]
+        if any(each.startswith(GROUP_PREFIX) for each in principals):
+            level = await _level(client)
+            reasons = list(why_ignored(level, {}))
+            if not reasons:
+                settings = {node: await _settings(client, node) for node in await client.brokers()}
+                reasons = list(why_ignored(level, settings))
+    return [f"{why.problem}: {why.advice}" for why in reasons]
+
+
+def warn_of_ignored_groups(target: Target, principals: Iterable[str] | None = None) -> None:
+    """Connect to a cluster, and tell the user what `ignored_groups` finds."""
+    with suppress(Failed):
+        for text in run(target, ignored_groups, principals):
+            note(f"quorate: warning: {text}")
+
+
+async def _level(client: Client) -> int | None:
+    with doing("asking for the feature level", takes="a broker that serves clients"):
+        found = await levels(client)
+    return None if found is None else found.present
 
 
 # --- settings

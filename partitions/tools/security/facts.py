@@ -40,3 +40,7 @@ class Facts(NamedTuple):
     acls: tuple[AllowingAcl, ...] = ()
     users: Mapping[str, int] = MappingProxyType({})
     """The lowest SCRAM iteration count among each user's credentials."""
+    principals: tuple[str, ...] = ()
+    """The principals of all ACLs, also of those that deny, sorted."""
+    level: int | None = None
+    """The cluster's feature level, or None if it has none, as with Apache Kafka."""

@@ -7,11 +7,13 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
+from metadata.cluster.acls import GROUP_PREFIX
 from metadata.cluster.scram_credentials import ITERATIONS_USUAL
 from metadata.settings import BrokerSettings
 from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import ADMIN, ETCD, STORE
 from metadata.settings.security import cipher_suites
+from partitions.tools.security import groups
 from partitions.tools.security.facts import AllowingAcl, BrokerFacts, Facts
 from raftlog.addresses import is_loopback
 from raftlog.engine.network.certificates import EXPIRES_SOON
@@ -211,6 +213,45 @@ def _resource(acl: AllowingAcl) -> str:
     return f"{acl.resource} {acl.name}{'...' if acl.prefix else ''}"
 
 
+# --- groups of users
+
+
+def _ignored_groups(facts: Facts) -> Iterator[Finding]:
+    wildcard = f"{GROUP_PREFIX}*"
+    named = [x for x in facts.principals if x.startswith(GROUP_PREFIX) and x != wildcard]
+    settings = {node: broker.settings for node, broker in facts.brokers.items()}
+    for why in groups.why_ignored(facts.level, settings) if named else ():
+        yield Finding(
+            f"{why.problem}: {_some(named)}",
+            f"`quorate acl list` shows them; to apply them, {why.advice}",
+            why.brokers,
+        )
+    if wildcard in facts.principals:
+        yield Finding(
+            f"ACLs for {wildcard} have no effect, because groups have no wildcard",
+            "create them for `everybody`, or for each group",
+        )
+
+
+def _users_named_like_groups(facts: Facts) -> Iterator[Finding]:
+    if named := [each for each in facts.principals if each.startswith(f"User:{GROUP_PREFIX}")]:
+        yield Finding(
+            f"ACLs name a user where a group was probably meant: {_some(named)}",
+            "`quorate acl create Group:NAME` creates them for the group, and `quorate acl delete "
+            "User:Group:NAME` removes these",
+        )
+
+
+def _lasting_groups(broker: BrokerFacts, _: datetime) -> Open:
+    settings = broker.settings
+    for name in groups.ldap_listeners(settings):
+        if not settings.of_listener(name, "connections.max.reauth.ms", "PLAIN"):
+            yield (
+                f"clients of listener {name} keep their LDAP groups while they stay connected",
+                "set connections.max.reauth.ms",
+            )
+
+
 # --- certificates and passwords
 
 
@@ -269,6 +310,9 @@ RULES: Final[tuple[Callable[[Facts], Iterable[Finding]], ...]] = (
     _each_broker(_no_authentication),
     _each_broker(_authorizer),
     _acls_for_everybody,
+    _ignored_groups,
+    _users_named_like_groups,
+    _each_broker(_lasting_groups),
     _each_broker(_store),
     _each_broker(_no_encryption),
     _each_broker(_no_certificates),

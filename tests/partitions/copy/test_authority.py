@@ -107,6 +107,8 @@ def group_setting(name):
         (CopySubject.ACL, acl("orders", GROUP), True, True),
         (CopySubject.ACL, acl("g", GROUP, principal="User:shop"), True, False),
         (CopySubject.ACL, acl("g", GROUP, principal="User:*", permission=DENY), False, False),
+        (CopySubject.ACL, acl("g", GROUP, principal="Group:x", permission=DENY), False, False),
+        (CopySubject.ACL, acl("g", GROUP, principal="Group:x"), True, False),
         (CopySubject.USER, user("other"), True, False),
         (CopySubject.USER, user("shop"), False, False),
         (CopySubject.QUOTA, quota("other"), True, False),
@@ -135,11 +137,18 @@ def test_what_may_change_beside_a_promoted_topic(subject, thing, is_added, is_re
     "topic, permission, is_kept",
     [("orders", ALLOW, True), ("orders", DENY, False), ("clicks", ALLOW, False)],
 )
-def test_no_user_is_added_whom_an_acl_for_everybody_admits(topic, permission, is_kept):
-    (entry,) = acl(topic, principal="User:*", permission=permission).values()
+@pytest.mark.parametrize("principal", ["User:*", "Group:shops"])
+def test_no_user_is_added_whom_an_acl_for_everybody_admits(topic, permission, is_kept, principal):
+    (entry,) = acl(topic, principal=principal, permission=permission).values()
     in_use = InUse(["orders"], acls=[entry.thing])
     for subject, thing in (CopySubject.USER, user("new")), (CopySubject.QUOTA, quota("new")):
         assert bool(in_use.kept(subject, thing, {}, {})) == is_kept
+
+
+def test_no_user_is_denied_anything_who_may_be_in_the_group_of_a_promoted_topic():
+    (entry,) = acl("orders", principal="Group:shops").values()
+    denial = acl("g", GROUP, principal="User:new", permission=DENY)
+    assert InUse(["orders"], acls=[entry.thing]).kept(CopySubject.ACL, denial, {}, {})
 
 
 def test_a_user_beside_a_promoted_topic_gets_no_second_password_and_stays_deleted():

@@ -21,6 +21,7 @@ from metadata.cluster.acls import (
 from metadata.cluster.scram_credentials import ITERATIONS_USUAL, ScramMechanism
 from partitions.tools.errors import Denied
 from partitions.tools.security import acls, quotas, users
+from partitions.tools.security.collector import ignored_groups
 
 CLUSTER: Final = "kafka-cluster"
 DEFAULT: Final = "(default)"
@@ -113,7 +114,7 @@ async def list_acls(visit: Visit) -> Data:
 
 def _acl(visit: Visit) -> Acl:
     numbers = {name: own[forms.choice(visit, name, own)] for name, own in CHOICES.items()}
-    principal = forms.required(visit, "principal", "a user, or * for everybody")
+    principal = forms.required(visit, "principal", "a user, Group:NAME, or * for everybody")
     is_cluster = numbers["resource"] == AclResourceType.CLUSTER
     return Acl(
         numbers["resource"],
@@ -132,7 +133,10 @@ async def add_acl(visit: Visit) -> Done:
     forms.required(visit, "operation", "an operation")
     acl = _acl(visit)
     await acls.add(visit.client, [acl])
-    return Done(f"The ACL for {acl.principal} is added.", url("/rules"))
+    text = f"The ACL for {acl.principal} is added."
+    for warning in await ignored_groups(visit.client, [acl.principal]):
+        text += f" {warning}."
+    return Done(text, url("/rules"))
 
 
 @routes.action("/rules/delete", confirm="principal")

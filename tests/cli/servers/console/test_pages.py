@@ -562,6 +562,15 @@ async def test_a_queue_with_hidden_settings_is_not_called_missing(secure):
         assert "you lack the permission DESCRIBE_CONFIGS" in (await secure.get(path)).text
 
 
+async def test_an_acl_for_a_group(secure):
+    await secure.log_in("admin")
+    acl = {"principal": "Group:a", "operation": "read", "resource": "topic", "name": "t"}
+    acl |= {"permission": "deny", "pattern": "literal", "host": "*"}
+    assert "ACLs for groups have no effect" in await done(secure, "/rules", **acl)
+    assert (await secure.data("/rules"))["rules"]["rows"] == [acl]
+    await done(secure, "/rules/delete", **acl, confirm="Group:a")
+
+
 async def test_everything_is_done_as_the_user(secure):
     for name in ("t", "secret"):
         await topics.create(secure.client, name, 1, 1)

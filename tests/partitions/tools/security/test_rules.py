@@ -186,3 +186,26 @@ def test_the_most_dangerous_comes_first_and_names_its_brokers() -> None:
     }
     found = [(each.problem.split()[0], each.brokers) for each in findings(Facts(NOW, brokers))]
     assert found == [("whoever", (2,)), ("listener", (1, 2, 3))]
+
+
+def test_acls_for_groups_need_the_level_and_a_source_on_every_broker():
+    reading = settings(
+        sasl__enabled__mechanisms="PLAIN",
+        sasl__plain__ldap__url="ldaps://ldap.example",
+        sasl__plain__ldap__user__search__base="dc=example",
+        sasl__plain__ldap__user__memberof__attribute="memberOf",
+    )
+    renewing = {**reading.static, "connections.max.reauth.ms": "60000"}
+    good = BrokerFacts(load_settings(flags=renewing))
+    facts = Facts(NOW, {1: good, 2: good}, principals=("Group:a", "User:b"), level=11)
+    assert problems(facts) == []
+    assert problems(facts._replace(level=10)) == [
+        "ACLs for groups have no effect, because they need quorate's feature level 11: Group:a"
+    ]
+    mixed = facts._replace(brokers={1: good, 2: BrokerFacts(settings())})
+    assert [found.brokers for found in findings(mixed)] == [(2,)]
+    assert problems(mixed._replace(principals=("User:b",), level=10)) == []
+    (lasting,) = findings(facts._replace(brokers={1: BrokerFacts(reading)}))
+    assert lasting.advice == "set connections.max.reauth.ms"
+    wildcard, mistaken = problems(facts._replace(principals=("Group:*", "User:Group:a")))
+    assert "no wildcard" in wildcard and mistaken.endswith("meant: User:Group:a")
