@@ -10,29 +10,10 @@ import pytest
 from tests.live.waiting import wait_for
 from tests.pages.blocks import Block
 from tests.pages.cluster import DESK
+from tests.pages.lone_broker import ALONE, LOCAL, start
 from tests.pages.reader import SOON_S, block_of, follow, numbered, reading
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
-
-SMALL = "wal.part.bytes = 2097152\noffsets.topic.num.partitions = 3\n"
-ALONE = f"""
-node.id = 1
-log.dirs = "/var/lib/quorate"
-peer.listener = "127.0.0.1:9192"
-controller.quorum.voters = ["1@127.0.0.1:9192:{1:032x}"]
-offsets.topic.replication.factor = 1
-"""
-LOCAL = 'listeners = "PLAINTEXT://127.0.0.1:9092"\n'
-
-
-def start(machine, settings, formatting=""):
-    machine.save("broker.toml", SMALL + settings)
-    options = f"--cluster-id c {formatting}"
-    machine.run(f"[ -e /var/lib/quorate ] || quorate storage format --config broker.toml {options}")
-    broker = machine.start("quorate broker start --config broker.toml")
-    wait_for(lambda: "] serving clients" in broker.output or not broker.runs, SOON_S, "the broker")
-    assert broker.runs, broker.output
-    return broker
 
 
 def test_growing_from_one_broker_to_three(site):

@@ -1,0 +1,119 @@
+"""Two teams follow the manual's recipe, on one broker with a registry and an identity provider."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from tests.live.waiting import wait_for
+from tests.pages.cluster import DESK
+from tests.pages.lone_broker import ALONE, start
+from tests.pages.reader import SOON_S, block_of, follow
+
+pytestmark = [pytest.mark.live, pytest.mark.soak, pytest.mark.timeout(900)]
+
+PAGE = "operate/teams.md"
+OWN = {"https://id.example": "http://127.0.0.1:8000", "SASL_SSL": "SASL_PLAINTEXT"}
+PROVIDER = """
+import base64, json, time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from joserfc import jwk, jwt
+
+KEY = jwk.RSAKey.generate_key(2048, {"kid": "1"})
+
+class Provider(BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.answer({"keys": [KEY.as_dict(private=False)]})
+
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        user = base64.b64decode(self.headers["Authorization"].split()[1]).decode().split(":")[0]
+        claims = {"sub": user, "groups": [user.removesuffix("-app")], "aud": "kafka"}
+        claims |= {"iss": "http://127.0.0.1:8000", "exp": int(time.time()) + 3600}
+        self.answer({"access_token": jwt.encode({"alg": "RS256", "kid": "1"}, claims, KEY)})
+
+    def answer(self, document):
+        self.send_response(200)
+        self.send_header("Content-Type", "application/json")
+        self.end_headers()
+        self.wfile.write(json.dumps(document).encode())
+
+server = ThreadingHTTPServer(("127.0.0.1", 8000), Provider)
+print("listening", flush=True)
+server.serve_forever()
+"""
+TRANSACTION = """
+import sys
+from confluent_kafka import Producer
+
+team, name = sys.argv[1:]
+login = dict(line.strip().split("=", 1) for line in open(f"{team}.properties"))
+producer = Producer({**login, "bootstrap.servers": "127.0.0.1:9092", "transactional.id": name})
+producer.init_transactions(60)
+producer.begin_transaction()
+producer.produce(f"{team}.orders", b"committed")
+producer.commit_transaction(60)
+"""
+SETTINGS = """
+listeners = "SASL_PLAINTEXT://127.0.0.1:9092"
+group.initial.rebalance.delay.ms = 0
+transaction.state.log.replication.factor = 1
+transaction.state.log.num.partitions = 1
+share.coordinator.state.topic.replication.factor = 1
+share.coordinator.state.topic.num.partitions = 1
+"""
+ADMIN = """security.protocol=SASL_PLAINTEXT
+sasl.mechanism=SCRAM-SHA-256
+sasl.username=admin
+sasl.password=of-admin
+"""
+
+
+def test_two_teams_use_everything_and_see_nothing_of_each_other(site):
+    machine = site.machine(DESK)
+    machine.save("provider.py", PROVIDER)
+    machine.save("transaction.py", TRANSACTION)
+    machine.save("admin.properties", ADMIN)
+    provider = machine.start("python provider.py")
+    wait_for(lambda: "listening" in provider.output, SOON_S, "the provider")
+    settings = block_of("operate/acls.md", "authorizer.class.name").text
+    settings += block_of(PAGE, "groups.claim.name").replaced(OWN).text
+    admin = "--add-scram 'SCRAM-SHA-256=[name=admin,password=of-admin]'"
+    start(machine, ALONE + SETTINGS + settings, admin)
+    machine.run("""
+        export QUORATE_CLIENT_CONFIG=admin.properties QUORATE_BOOTSTRAP=127.0.0.1:9092
+        export QUORATE_SCHEMA_REGISTRY=http://127.0.0.1:8081
+    """)
+    registry = machine.start("quorate registry serve")
+    follow(block_of(PAGE, "for team in"), machine)
+    assert "no problems found" in machine.run("quorate security check")
+    wait_for(lambda: "8081" in registry.output, SOON_S, "the registry")
+
+    for team in ("payments", "search"):
+        for text in ("security.protocol", "[topics.", "quorate apply"):
+            printed = follow(block_of(PAGE, text).replaced(OWN | {"payments": team}), machine)
+        assert '"n"' in printed
+        machine.run(f"python transaction.py {team} {team}.ledger")
+        assert "refund" in machine.run(f"quorate queue work {team}.jobs -e -- cat"), "the replay"
+
+    for team, other in ("payments", "search"), ("search", "payments"):
+        machine.run(f"export QUORATE_CLIENT_CONFIG={team}.properties")
+        for noun in ("topic", "group", "txn", "queue", "delay", "schema"):
+            listed = machine.run(f"quorate {noun} list")
+            assert f"{team}." in listed and f"{other}." not in listed, listed
+        for line in (
+            f"quorate consume {other}.orders --until-end",
+            f"echo x | quorate produce delay.{other}.orders",
+            f"quorate queue dead-letters {other}.jobs",
+            f"quorate group describe {other}.billing",
+            f"quorate schema get {other}.orders-value",
+            f"quorate topic create {other}.more",
+            f"python transaction.py {team} {other}.ledger",
+        ):
+            refused = machine.type(line)
+            assert refused.wait() != 0, line
+            words = ("permission", "may not", "authoriz")
+            assert any(word in refused.output.lower() for word in words), (line, refused.output)
+    quotas = machine.run("QUORATE_CLIENT_CONFIG=admin.properties quorate quota list -o json")
+    assert {"payments-app", "search-app"} < {row["user"] for row in json.loads(quotas)}
