@@ -113,7 +113,7 @@ def test_two_teams_use_everything_and_see_nothing_of_each_other(site):
         ):
             refused = machine.type(line)
             assert refused.wait() != 0, line
-            words = ("permission", "may not", "authoriz")
+            words = ("permission", "may not", "authoriz", "denied")
             assert any(word in refused.output.lower() for word in words), (line, refused.output)
     quotas = machine.run("QUORATE_CLIENT_CONFIG=admin.properties quorate quota list -o json")
     assert {"payments-app", "search-app"} < {row["user"] for row in json.loads(quotas)}

@@ -125,7 +125,7 @@ async def _exists_unlisted(client: Client, name: str) -> bool:
     """
     with doing(f"creating topic {name!r}"):
         try:
-            await topics.create(client, name, 1, 1, validate_only=True)
+            await topics.create(client, name, 1, 1, validate_only=True, or_minimum=True)
         except ClientError as error:
             if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
                 raise

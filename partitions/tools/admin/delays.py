@@ -216,16 +216,17 @@ async def create(
     replicas = min(len(each.replica_nodes) for each in parts)
     with doing(f"creating the delay topic {name!r}"):
         made = await topics.create_all(client, [name], len(parts), replicas, own, idempotent=True)
-        if (error := made[name]) is None:
+        error = made[name]
+        if error is not None and error.code is ErrorCode.INVALID_REPLICATION_FACTOR:
+            # The target may be older than the cluster's minimum replication factor.
+            await topics.create(client, name, len(parts), replicas, own, or_minimum=True)
+            error = None
+        if error is None:
             if target not in of_target:
                 note(
                     f"quorate: warning: {name} has the default {_SIZE_LIMIT}: copying it takes the "
                     f"permission DESCRIBE_CONFIGS on the topic {target}"
                 )
-            return DelayTopic(name, len(parts), target, len(parts)), True
-        if error.code is ErrorCode.INVALID_REPLICATION_FACTOR:
-            # The target may be older than the cluster's minimum replication factor.
-            await topics.create(client, name, len(parts), replicas, own, or_minimum=True)
             return DelayTopic(name, len(parts), target, len(parts)), True
         if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
             raise error
