@@ -21,6 +21,7 @@ from cli.supervision.user_command import ProcessMarkers, on_ending_signals
 from cli.terminal.output import note
 from metadata.input.text import hint
 from partitions.client import Client, ClientError
+from partitions.client.groups.descriptions import GroupProtocol, describe
 from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, ShareConsumer
 from partitions.tools.admin.connecting import complete, connected, failure, long_running, run, told
 from partitions.tools.admin.queues.lookup import (
@@ -126,6 +127,12 @@ async def require_settings(client: Client, name: str) -> ShareQueue:
     if await hides_settings(client, queue.group):  # A worker needs no more than a consumer.
         if name == queue.topic:
             await require_only_reader(client, name)
+        if await describe(client, queue.group, [GroupProtocol.SHARE]) is None:
+            note(
+                f"quorate: warning: if {name} is only a topic, and not yet a queue, its new group "
+                "skips the messages that are there already. To check that, you need the permission "
+                f"DESCRIBE_CONFIGS on the group {queue.group}"
+            )
         return queue
     if all(row["source"] != "group" for row in (await settings_of(client, queue.group)).values()):
         raise Failed(

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+from collections import Counter
 from functools import partial
 
 import pytest
 
+from cli.commands.queue import work
 from metadata.cluster.acls import AclPermission
 from partitions.client.groups.share_consumer import ShareConsumer
 from partitions.internal_topics import CONSUMER_OFFSETS, TRANSACTION_STATE
@@ -179,3 +181,11 @@ def test_the_security_check_names_delay_topics(site):
     after = site.command("security check")
     assert (after.code, after.out) == (before.code, before.out)
     assert "whoever may write to delay.t also writes to t" in after.err
+
+
+def test_a_first_worker_says_that_it_cannot_tell_a_queue_from_a_topic(site, monkeypatch):
+    monkeypatch.setattr(work, "run_worker", lambda *arguments: Counter())
+    site = site()
+    site.admin("topic create t -p 1")
+    site.allow("READ topic:t", "READ group:t")
+    assert "not yet a queue" in site.user("queue work t -- true").err
