@@ -35,7 +35,7 @@ from partitions.copy.backup.writer import BackupWriter, cluster_id_of
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.comparison import CopyComparison
 from partitions.copy.copier import CopyCycle
-from partitions.copy.findings import CopyFinding, FindingKind, difference, notice, some_of
+from partitions.copy.findings import CopyFinding, Cure, FindingKind, difference, notice, some_of
 from partitions.copy.model import (
     BackupDamaged,
     CopyError,
@@ -322,9 +322,13 @@ async def restore(
     options: RestoreOptions,
     store: StoreAccess,
     dry_run: bool,
+    cluster_options: Cure = (),
 ) -> tuple[Document, list[CopyFinding]]:
     """Restore a backup into a cluster, and return a summary and the findings. If the summary has
-    `faults`, records are missing, and the topics stay closed to producers."""
+    `faults`, records are missing, and the topics stay closed to producers.
+
+    `cluster_options` are added to the commands that the findings advise.
+    """
     with running.client_of(cluster) as client:
         options = dataclasses.replace(
             options, credentials=_credentials(cluster), matching=_matching
@@ -353,8 +357,9 @@ async def restore(
             )
     plan, description = work.plan, work.plan.description
     is_cut = any(origin.after for origin in plan.origins.values())
+    advised = [each.for_cluster(cluster_options) for each in work.findings]
     findings = [difference(FindingKind.FAULT, each.topic, fault=str(each)) for each in faults]
-    findings += work.findings
+    findings += advised
     readers: dict[str, set[str]] = {}
     for group in description.groups:
         for each in group.offsets:
@@ -378,8 +383,8 @@ async def restore(
         "users": len({each.user for each in description.users}),
         "store": snapshot is not None and not faults,
         "compared": work.comparison.counts(),
-        "notices": plan.notices,
-        "differences": work.differences,
+        "notices": [str(each) for each in advised if not each.is_difference],
+        "differences": [str(each) for each in advised if each.is_difference],
         "faults": _faults(faults),
         "findings": [each.to_json() for each in findings],
     }

@@ -36,6 +36,21 @@ def cluster_choice(ctx: click.Context) -> ClusterChoice:
     )
 
 
+def typed_cluster_options(ctx: click.Context, servers: str) -> tuple[str, ...]:
+    """Return the options with which another command reaches the same cluster, at `servers`.
+
+    Client settings are not repeated, because they may be passwords.
+    """
+    choice, options = cluster_choice(ctx), list[str]()
+    if choice.bootstrap or choice.client_settings:
+        options += ["--bootstrap", servers]
+    if choice.profile:
+        options += ["--profile", choice.profile]
+    if choice.client_config:
+        options += ["--client-config", str(choice.client_config)]
+    return tuple(options)
+
+
 def on_command_line(ctx: click.Context, name: str) -> Any:
     """Return an option's value if the user has typed it, or None if it comes from the environment
     or is the default."""

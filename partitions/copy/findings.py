@@ -215,6 +215,15 @@ class CopyFinding(NamedTuple):
             *cures, subject=self.subject, cures=alternatives, **self.facts
         )
 
+    def for_cluster(self, options: Cure) -> CopyFinding:
+        """Add these connection options to the commands among the cures. Without them, a pasted
+        command would change the default cluster, which may be the source."""
+        cures = []
+        for cure in self.cures:
+            end = cure.index("--") if "--" in cure else len(cure)
+            cures.append((*cure[:end], *options, *cure[end:]) if cure[0] == "quorate" else cure)
+        return self._replace(cures=tuple(cures))
+
     def to_json(self) -> dict[str, object]:
         """Return the values and the sentence, for `--output json`."""
         return self._asdict() | {"kind": self.kind.name.lower(), "message": str(self)}

@@ -136,3 +136,14 @@ def test_a_follower_gives_back_the_memory_of_a_large_round(tmp_path):
                 assert freed_kib() > 6 * 1024
             finally:
                 follower.terminate()
+
+
+def test_the_advice_of_a_restore_does_not_change_the_default_cluster(tmp_path):
+    url = tmp_path / "backup"
+    with cluster(tmp_path / "one") as desk:
+        desk("topic create t -p 1 -c retention.ms=3600000")
+        desk("produce t --input json", '{"value": "old", "timestamp_ms": 1000000000000}\n')
+        desk(f"backup create {url}")
+        typed = f"--bootstrap {desk.variables['QUORATE_BOOTSTRAP']} -X client.id=secret"
+        said = desk(f"backup restore {url} --topic t=u {typed}", code=7).stderr
+    assert f"retention.ms=3600000 {typed.partition(' -X')[0]}`" in said and "secret" not in said

@@ -13,6 +13,7 @@ from cli.commands.backup.options import (
     rate_option,
     store_options,
 )
+from cli.input.connection_options import typed_cluster_options
 from cli.input.values import MomentType
 from cli.shared_options import Setting, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
@@ -154,7 +155,8 @@ def restore(
         redelivers=redeliver,
     )
     work = partial(backups.restore, location, target, choice=choice, options=options, store=store)
-    done, findings = running.run(partial(work, dry_run=dry_run))
+    typed = typed_cluster_options(click.get_current_context(), target.servers)
+    done, findings = running.run(partial(work, dry_run=dry_run, cluster_options=typed))
     if output == "json":
         emit_json(done)
     else:

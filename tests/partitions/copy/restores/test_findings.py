@@ -241,6 +241,16 @@ def test_each_of_a_few_differences_has_its_command():
     ]
 
 
+def test_an_advised_command_goes_to_the_cluster_of_the_restore():
+    cures = (command("group delete", "g"), command("group delete", "-g"), ("--all-records",))
+    finding = notice(FindingKind.GONE, "t", *cures).for_cluster(("--profile", "drill"))
+    assert [" ".join(each) for each in finding.cures] == [
+        "quorate group delete g --profile drill",
+        "quorate group delete --profile drill -- -g",
+        "--all-records",
+    ]
+
+
 @pytest.mark.parametrize(("topics", "is_whole"), [(30, True), (100, False)])
 def test_a_long_command_hides_no_difference(topics, is_whole):
     options = [word for n in range(topics) for word in ("--topic", f"inventory.table_{n:020}")]
