@@ -234,7 +234,8 @@ def _ignored_groups(facts: Facts) -> Iterator[Finding]:
 
 
 def _users_named_like_groups(facts: Facts) -> Iterator[Finding]:
-    if named := [each for each in facts.principals if each.startswith(f"User:{GROUP_PREFIX}")]:
+    alike = [each for each in facts.principals if each.startswith(f"User:{GROUP_PREFIX}")]
+    if named := [each for each in alike if each.removeprefix("User:") not in facts.users]:
         yield Finding(
             f"ACLs name a user where a group was probably meant: {_some(named)}",
             "`quorate acl create Group:NAME` creates them for the group, and `quorate acl delete "

@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from metadata.cluster.scram_credentials import ITERATIONS_USUAL
 from metadata.settings import BrokerSettings, load_settings
 from partitions.tools.security.facts import AllowingAcl, BrokerFacts, Facts
 from partitions.tools.security.rules import findings
@@ -209,3 +210,9 @@ def test_acls_for_groups_need_the_level_and_a_source_on_every_broker():
     assert lasting.advice == "set connections.max.reauth.ms"
     wildcard, mistaken = problems(facts._replace(principals=("Group:*", "User:Group:a")))
     assert "no wildcard" in wildcard and mistaken.endswith("meant: User:Group:a")
+
+
+def test_an_existing_user_may_be_named_like_a_group():
+    facts = Facts(NOW, {1: BrokerFacts(settings())}, principals=("User:Group:a", "User:Group:b"))
+    (mistaken,) = problems(facts._replace(users={"Group:a": ITERATIONS_USUAL}))
+    assert mistaken.endswith("meant: User:Group:b")
