@@ -12,7 +12,7 @@ IGNORED = "ACLs for groups have no effect, because no broker reads the groups of
 
 
 @pytest.fixture
-def site(quorate, monkeypatch):
+def site(quorate, quiet, monkeypatch):
     return SimSite(quorate, monkeypatch)
 
 
