@@ -20,7 +20,7 @@ BELOW = "is below the cluster's min.replication.factor=3"
 
 
 @pytest.fixture
-def site(quorate, monkeypatch):
+def site(quorate, quiet, monkeypatch):
     """`old` has one replica from before the minimum, and the default is one too."""
     made = SimSite(quorate, monkeypatch, 3, {"default.replication.factor": "1"})
     made.admin("topic create old", "config set --cluster min.replication.factor=3")
