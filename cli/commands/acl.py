@@ -190,6 +190,8 @@ def create(principal: str, output: str, target: Target, **options: Any) -> None:
     from partitions.tools.admin.connecting import run
     from partitions.tools.security import acls
 
+    if principal == GROUP_PREFIX:
+        raise Invalid(f"the group's name is missing after {GROUP_PREFIX}")
     new = _acls(principal, **options)
     run(target, acls.add, new)
     _show(output, new)

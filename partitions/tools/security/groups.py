@@ -56,6 +56,18 @@ def ldap_listeners(settings: BrokerSettings) -> list[str]:
     return [name for name in _listeners(settings, "PLAIN", ATTRIBUTE) if name in with_server]
 
 
+def listeners_without_groups(settings: BrokerSettings) -> list[str]:
+    """Return the listeners that accept the same logins as one with groups, but read none."""
+    found = []
+    for mechanism, source, setting in (
+        ("OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url", CLAIM),
+        ("PLAIN", "sasl.plain.ldap.url", ATTRIBUTE),
+    ):
+        if reading := _listeners(settings, mechanism, setting):
+            found += [x for x in _listeners(settings, mechanism, source) if x not in reading]
+    return list(dict.fromkeys(found))
+
+
 def _listeners(settings: BrokerSettings, mechanism: str, setting: str) -> list[str]:
     """Return the listeners that offer a mechanism, and have this setting for it."""
     found = []

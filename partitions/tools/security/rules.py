@@ -243,6 +243,14 @@ def _users_named_like_groups(facts: Facts) -> Iterator[Finding]:
         )
 
 
+def _listeners_without_groups(broker: BrokerFacts, _: datetime) -> Open:
+    for name in groups.listeners_without_groups(broker.settings):
+        yield (
+            f"clients of listener {name} have no groups, so they escape the denies for groups",
+            "read groups there as on the other listeners",
+        )
+
+
 def _lasting_groups(broker: BrokerFacts, _: datetime) -> Open:
     settings = broker.settings
     for name in groups.ldap_listeners(settings):
@@ -313,6 +321,7 @@ RULES: Final[tuple[Callable[[Facts], Iterable[Finding]], ...]] = (
     _acls_for_everybody,
     _ignored_groups,
     _users_named_like_groups,
+    _each_broker(_listeners_without_groups),
     _each_broker(_lasting_groups),
     _each_broker(_store),
     _each_broker(_no_encryption),

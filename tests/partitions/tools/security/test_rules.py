@@ -216,3 +216,18 @@ def test_an_existing_user_may_be_named_like_a_group():
     facts = Facts(NOW, {1: BrokerFacts(settings())}, principals=("User:Group:a", "User:Group:b"))
     (mistaken,) = problems(facts._replace(users={"Group:a": ITERATIONS_USUAL}))
     assert mistaken.endswith("meant: User:Group:b")
+
+
+def test_a_listener_that_reads_no_groups_beside_one_that_does_is_a_finding():
+    both = settings(
+        listeners="A://127.0.0.1:1,B://127.0.0.1:2",
+        listener__security__protocol__map="A:SASL_SSL,B:SASL_SSL",
+        sasl__enabled__mechanisms="OAUTHBEARER",
+        sasl__oauthbearer__jwks__endpoint__url="https://issuer.example/keys",
+        sasl__oauthbearer__expected__audience="kafka",
+        sasl__oauthbearer__expected__issuer="https://issuer.example",
+        listener__name__a__sasl__oauthbearer__groups__claim__name="groups",
+    )
+    assert problems(Facts(NOW, {1: BrokerFacts(both)})) == [
+        "clients of listener B have no groups, so they escape the denies for groups"
+    ]
