@@ -107,7 +107,11 @@ PERMISSIONS: Final[Mapping[ApiKey, tuple[NeededPermission, ...]]] = {
     ApiKey.ALTER_CLIENT_QUOTAS: ((Op.ALTER_CONFIGS, Kind.CLUSTER),),
     ApiKey.DESCRIBE_QUORUM: ((Op.DESCRIBE, Kind.CLUSTER),),
     ApiKey.DESCRIBE_CLUSTER: (),
-    ApiKey.DESCRIBE_COORDINATORS: (),
+    ApiKey.DESCRIBE_COORDINATORS: (
+        (Op.DESCRIBE, Kind.CLUSTER),
+        (Op.DESCRIBE, Kind.GROUP),
+        (Op.DESCRIBE, Kind.TRANSACTIONAL_ID),
+    ),
     ApiKey.ADD_RAFT_VOTER: ((Op.ALTER, Kind.CLUSTER),),
     ApiKey.REMOVE_RAFT_VOTER: ((Op.ALTER, Kind.CLUSTER),),
     ApiKey.UPDATE_FEATURES: ((Op.ALTER, Kind.CLUSTER),),

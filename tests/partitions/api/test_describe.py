@@ -370,7 +370,7 @@ def test_producers_have_no_owner_only_if_every_coordinator_says_so(services: Fak
         Client(services).ask(66, 0, m.ListTransactionsRequest(producer_id_filters=ids)).error_code
         for ids in ([], [PRODUCER])
     ]
-    assert codes == [ErrorCode.NONE, ErrorCode.COORDINATOR_NOT_AVAILABLE]
+    assert codes == [ErrorCode.COORDINATOR_NOT_AVAILABLE] * 2
 
 
 def page_of(services: FakeServices, *names: str, cursor: Any = None, limit: int = 10) -> Any:
