@@ -179,6 +179,23 @@ def load_log(
     """Verify a log's files, and then truncate them to their durable end; see
     `PartitionLog.open`."""
     names = dict.fromkeys(files.fs.listdir(path))
+    try:
+        return _load_files(files, path, names, config, checkpoint, trusted_index)
+    except Exception:
+        # No log will close them. They would stay in the cache after the directory's removal.
+        for name in names:
+            files.close(f"{path}/{name}")
+        raise
+
+
+def _load_files(
+    files: FileCache,
+    path: str,
+    names: dict[str, None],
+    config: LogConfig,
+    checkpoint: Checkpoint | None,
+    trusted_index: int | None,
+) -> Loaded:
     manifest = _read_manifest(files, path) if MANIFEST_NAME in names else None
     detail = decode_detail(checkpoint.detail) if checkpoint else None
     birth = _birth(manifest, detail) or _first_birth(files, path, names)

@@ -11,6 +11,7 @@ import pytest
 
 from partitions.records import parse_header
 from partitions.storage import PartitionLog
+from partitions.storage.files import FileCache
 from raftlog.disk.fs import OsFileSystem
 from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.testing.disk import VirtualDisk
@@ -208,3 +209,17 @@ def test_on_a_real_disk(tmp_path: Path) -> None:
     whole = PartitionLog.open(fs, PATH, TINY, None, None)
     assert whole.last().index == trusted
     whole.close()
+
+
+def test_a_log_that_cannot_be_opened_leaves_no_file_open() -> None:
+    """Once its directory is removed, the last close would free the file on the event loop."""
+    model = filled()
+    model.save()
+    sidecars = sorted(name for name in model.disk.listdir(PATH) if name.endswith(".raft"))
+    model.disk.unlink(f"{PATH}/{sidecars[2]}")
+    files = FileCache(model.disk)
+    with pytest.raises(CorruptLog):
+        PartitionLog.open(
+            model.disk, PATH, model.config, model.checkpoint, model.trusted, files=files
+        )
+    assert not files._open
