@@ -185,7 +185,7 @@ def of_minimum_replication(image: MetadataImage, minimum: int) -> Iterator[Healt
         return (
             f"{count} fewer replicas than min.replication.factor={minimum}: "
             f"{shortened(known, len(topics) - len(known), 'topic')}; "
-            f"`quorate topic reassign TOPIC --replication-factor {minimum}` adds the rest"
+            f"`quorate topic reassign TOPIC --replication-factor {minimum:d}` adds the rest"
         )
 
     if topics:

@@ -21,7 +21,7 @@ from raftlog import launcher
 from raftlog.launcher import compiled
 from tests.live.cluster import ROOT
 
-COPIED = ("raftlog/launcher", "packaging/compiler")
+COPIED = ("raftlog/launcher", "raftlog/system", "packaging/compiler")
 LIMITS = "from typing import Final\n\nFACTOR: Final = {}\n"
 SMALL = '''from __future__ import annotations
 
@@ -143,6 +143,7 @@ USE = "from raftlog.launcher import compiled; print(compiled.use())"
 def tree(tmp_path):
     for folder in COPIED:
         shutil.copytree(ROOT / folder, tmp_path / folder, ignore=shutil.ignore_patterns("*.pyc"))
+    shutil.copy(ROOT / "raftlog/types.py", tmp_path / "raftlog")  # for raftlog.system
     texts = {"__init__": "", "limits": LIMITS.format(2), "small": SMALL, "user": USER}
     for name, text in texts.items():
         (tmp_path / f"raftlog/{name}.py").write_text(text)
