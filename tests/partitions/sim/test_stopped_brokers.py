@@ -138,7 +138,7 @@ def test_the_coordinators_of_an_unlisted_broker_are_not_taken_for_empty():
         cluster.run(all_queues(client, [], complete=True))
 
 
-def test_a_failed_broker_matters_to_a_listing_only_if_it_may_be_a_coordinator():
+def test_a_failed_broker_matters_to_a_listing_only_if_it_may_be_a_coordinator(monkeypatch):
     cluster = started()
     client = cluster.client()
     cluster.brokers[3].kill()
@@ -148,5 +148,11 @@ def test_a_failed_broker_matters_to_a_listing_only_if_it_may_be_a_coordinator():
     cluster.run(client.coordinator(CoordinatorDestination("billing")))
     wait(cluster, 5)
     assert cluster.run(list_all_groups(client)) == []
+    assert cluster.run(list_all_groups(client, without_topic)) == [], "a broker names the leaders"
+
+    async def as_kafka(request):
+        request.close()
+
+    monkeypatch.setattr("partitions.client.coordinators.unless_lacking", as_kafka)
     with pytest.raises(ClientError):  # as for a user from whom the topic is hidden
         cluster.run(list_all_groups(client, without_topic))
