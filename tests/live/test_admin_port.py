@@ -144,6 +144,7 @@ def test_every_documented_metric_is_there_while_clients_work(
         "quorate_request_errors_total",
         "kafka_network_requestmetrics_errors_total",
         "quorate_contained_exceptions_total",
+        "quorate_coordinator_failed",
         *COMPACTED,
         *THROTTLED,
         *TIERED,
