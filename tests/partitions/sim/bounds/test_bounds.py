@@ -58,6 +58,7 @@ RULED_OUT = {
     # There are three brokers, and two for a while.
     f"min.insync.replicas={INT32}": "produce retention share",
     "default.replication.factor=7": "defaults",
+    "min.replication.factor=7": f"create defaults move {GROUPS} {WRITES}",
     "offsets.topic.replication.factor=7": f"{GROUPS} transact",
     "share.coordinator.state.topic.replication.factor=7": "share",
     "transaction.state.log.replication.factor=7": "transact",
