@@ -273,6 +273,8 @@ async def open_store(
         raise arguments.wrong_type("on_failure", "a function", on_failure)
     protection = Protection.of_member(secret, peer_secret, tls)
     protection.accept_also(alternate_secret, alternate_peer_secret)
+    if protection.accepting is not None:
+        protection.accepting.advertised_hosts = [split(address)[0]]
     if tls is not None and not tls.trusted_ca_file and {*peers} - {address}:
         raise Misconfigured("members with TLS verify each other: give trusted_ca_file")
     await ensure_bootstrapped(directory, address, peers, protection, where)

@@ -230,7 +230,10 @@ def _accepting(
     if tls.client_cert_auth and not tls.trusted_ca_file:
         raise Misconfigured("client_cert_auth needs the CAs of clients: give trusted_ca_file")
     verification = ssl.CERT_REQUIRED if tls.client_cert_auth else others
-    return TlsContext(_options(tls), verification, alpn=alpn, check_peer=check_peer)
+    context = TlsContext(_options(tls), verification, alpn=alpn, check_peer=check_peer)
+    # Members often share a certificate, which then has the addresses of other machines too.
+    context.keeps_unsent_names = False
+    return context
 
 
 def _absolute(tls: Tls) -> Tls:

@@ -133,6 +133,9 @@ class TlsContext:
         """The names and addresses at which clients are told to reach the listener."""
         self.serves_clients = server and check_peer is None
         """Whether clients connect, which check the host name. Peers do not."""
+        self.keeps_unsent_names = True
+        """Whether a renewal must keep all IP addresses and names without a dot, since clients use
+        those without sending them."""
         self.allows_san_changes: bool | None = None
         """ssl.allow.san.changes: whether a renewal may drop names in use. None if the server has
         no such setting."""
@@ -220,8 +223,10 @@ class TlsContext:
 
     def _hosts_in_use(self) -> list[str]:
         """Return the hosts that clients are told to use, have named, or may use unnoticed."""
-        unseen = filter(is_never_sent, self._named_hosts())
-        return [*self.advertised_hosts, *self._server_names.recent, *unseen]
+        hosts = [*self.advertised_hosts, *self._server_names.recent]
+        if self.keeps_unsent_names:
+            hosts.extend(filter(is_never_sent, self._named_hosts()))
+        return hosts
 
     def _as_client(self, own: str, check: Callable[[TlsSession], None] = lambda _: None) -> str:
         """Return why a client would refuse this certificate, whatever its names, or ""."""

@@ -204,15 +204,26 @@ async def test_files_that_cannot_be_used_are_named(
             pass
 
 
-def test_a_members_port_keeps_the_addresses_of_its_clients(certificates):
-    tls = certificates.client("no-member")  # so that only clients can object
-    protection = Protection.of_member("", "", tls)
-    leaf = trustme.CA().issue_cert("localhost")
-    leaf.cert_chain_pems[0].write_to_path(tls.cert_file)
-    leaf.private_key_pem.write_to_path(tls.key_file)
-    refresh(protection.followed)
-    assert "not valid for" in protection.accepting.problem
-    assert "127.0.0.1" in protection.accepting.problem
+async def test_a_renewal_must_keep_the_members_own_address_but_not_those_of_others(tmp_path):
+    authority, file = trustme.CA(), tmp_path / "member.pem"
+
+    def issue(*hosts):
+        authority.issue_cert(*hosts).private_key_and_cert_chain_pem.write_to_path(file)
+
+    issue("127.0.0.1", "192.0.2.2", "removed")
+    tls = Tls(cert_file=file)
+    async with metadata.open(tmp_path / "m", addresses(1)[0], tls=tls, timeout=60) as store:
+        await store.serve_etcd(0)
+        contexts = store._protection.followed
+        issue("192.0.2.2", "removed")
+        refresh(contexts)
+        assert all("not valid for 127.0.0.1;" in each.problem for each in contexts)
+        issue("127.0.0.1")
+        with capture_logs() as logs:
+            refresh(contexts)
+        assert not any(each.problem for each in contexts)
+    lost = [line["names"] for line in logs if "names" in line]
+    assert lost == ["192.0.2.2, removed"] * 2, "on the member's port, and on that of etcd's API"
 
 
 async def test_etcds_api_serves_no_certificate_that_members_refuse(
