@@ -25,6 +25,7 @@ from partitions.tools.admin.error_codes import code_name, type_of
 from partitions.tools.admin.topic_partitions import why_unlisted
 from partitions.tools.errors import AuthenticationFailed, Failed, Invalid, TimedOut, Unreachable
 from partitions.tools.librdkafka.logins import FailedLogins
+from partitions.tools.librdkafka.token_endpoint import with_system_cas
 from partitions.tools.notices import note, waiting
 from partitions.tools.target import Target
 from partitions.tools.threads import run_in_background, started
@@ -115,7 +116,7 @@ def tls_refusal(target: Target) -> str:
 def settings(target: Target, **more: Any) -> dict[str, Any]:
     """Build the configuration of a librdkafka client for the cluster `target`. `more` overrides
     quorate's defaults, and the user's own client settings override both."""
-    return {
+    found = {
         "bootstrap.servers": target.servers,
         "client.id": connecting.CLIENT_ID,
         "logger": _silent,
@@ -125,6 +126,7 @@ def settings(target: Target, **more: Any) -> dict[str, Any]:
         **more,
         **{name: _plain(name, text) for name, text in target.client_settings},
     }
+    return with_system_cas(found)
 
 
 def _plain(name: str, text: str) -> str:

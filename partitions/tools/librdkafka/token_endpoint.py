@@ -1,0 +1,56 @@
+"""Makes librdkafka trust the same CAs for an OAuth token endpoint as our own client does.
+
+The libcurl in its wheel looks for Red Hat's file of CAs, which other systems do not have, and it
+ignores SSL_CERT_FILE and SSL_CERT_DIR.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+_LOCATION: Final = "https.ca.location"
+_PEM: Final = "https.ca.pem"
+_FIRST_VERSION: Final = 0x020B0000
+"""librdkafka knows these settings from 2.11.0 on."""
+_HASHED_NAME: Final = "[0-9a-f]" * 8 + ".[0-9]*"
+"""In a folder of CAs, OpenSSL only reads the files with such a name."""
+_CERTIFICATE: Final = re.compile(r"-----BEGIN ((?:TRUSTED )?CERTIFICATE)-----[^-]+-----END \1-----")
+
+
+def with_system_cas(settings: dict[str, Any]) -> dict[str, Any]:
+    """Add the system's CAs to the settings of a client with an HTTPS token endpoint, unless the
+    user has named others."""
+    from confluent_kafka import libversion
+
+    url = settings.get("sasl.oauthbearer.token.endpoint.url", "")
+    has_own_cas = settings.get(_PEM) or settings.get(_LOCATION, "") not in ("", "probe")
+    if not url.lower().startswith("https://") or has_own_cas or libversion()[1] < _FIRST_VERSION:
+        return settings
+    certificates = _system_cas()
+    if not certificates:
+        return settings
+    others = {name: value for name, value in settings.items() if name != _LOCATION}
+    return others | {_PEM: "\n".join(certificates) + "\n"}
+
+
+def _system_cas() -> list[str]:
+    """Return the certificates that Python's `ssl` trusts by default.
+
+    They are in a file and in folders, while `https.ca.location` can only name one of these.
+    """
+    import ssl
+
+    defaults = ssl.get_default_verify_paths()
+    paths = [Path(defaults.cafile)] if defaults.cafile else []
+    folders = os.environ.get(defaults.openssl_capath_env, defaults.openssl_capath)
+    for folder in filter(None, folders.split(os.pathsep)):
+        paths += sorted(Path(folder).glob(_HASHED_NAME))
+    certificates = []
+    for path in paths:
+        with suppress(OSError):  # OpenSSL skips such a file too.
+            certificates += [each[0] for each in _CERTIFICATE.finditer(path.read_text("latin-1"))]
+    return list(dict.fromkeys(certificates))
