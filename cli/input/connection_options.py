@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, Final
@@ -13,6 +14,7 @@ from cli.terminal.output import note
 from metadata.input.text import printable
 from partitions.tools.destination import ClusterChoice, CommandDestination
 from partitions.tools.errors import TimedOut, Unreachable
+from partitions.tools.target import CLIENT_CONFIG_VARIABLE, PROFILE_VARIABLE
 
 DESTRUCTIVE: Final = frozenset(
     (
@@ -36,18 +38,17 @@ def cluster_choice(ctx: click.Context) -> ClusterChoice:
     )
 
 
-def typed_cluster_options(ctx: click.Context, servers: str) -> tuple[str, ...]:
+def same_cluster_options(ctx: click.Context, servers: str) -> tuple[str, ...]:
     """Return the options with which another command reaches the same cluster, at `servers`.
 
+    They include what the environment has chosen, since that command may run in another shell.
     Client settings are not repeated, because they may be passwords.
     """
-    choice, options = cluster_choice(ctx), list[str]()
-    if choice.bootstrap or choice.client_settings:
-        options += ["--bootstrap", servers]
-    if choice.profile:
-        options += ["--profile", choice.profile]
-    if choice.client_config:
-        options += ["--client-config", str(choice.client_config)]
+    choice, options = cluster_choice(ctx), ["--bootstrap", servers]
+    if profile := choice.profile or os.environ.get(PROFILE_VARIABLE):
+        options += ["--profile", profile]
+    if client_config := choice.client_config or os.environ.get(CLIENT_CONFIG_VARIABLE):
+        options += ["--client-config", str(client_config)]
     return tuple(options)
 
 

@@ -10,14 +10,8 @@ from metadata.input.partition_names import shortened
 from metadata.input.text import shell_word
 from partitions.copy.model import DELIVERY_COUNTS
 
-NAMES_MAX: Final = 5
-LINES_MAX: Final = 34
-"""The paragraphs of one restore take at most this many lines of a terminal of `COLUMNS`."""
-COLUMNS: Final = 80
-LONG_CURE_CHARACTERS: Final = 4 * COLUMNS
-
 _BETWEEN: Final = "between the recovery points --time {earlier} and --time {later}"
-_MAY_SKIP: Final = "it may skip records, unless you run {cures}"
+_MAY_SKIP: Final = "it may skip records; to let it start earlier, which may repeat work: {cures}"
 _SEPARATELY: Final = "restore it separately with {cures}"
 _COMPACTED: Final = (
     "it was not compacted at {time}, and cleanup.policy={policy} keeps only the last record of "
@@ -83,12 +77,13 @@ class FindingKind(Enum):
     # --- records that may be deleted, skipped or repeated
     DELETES_SOONER = (
         f"topic {{subject}} changed {{changes}} {_BETWEEN}; the earlier settings delete records "
-        "sooner; to keep them: {cures}"
+        "sooner; to keep the records: {cures}"
     )
     GROUP_WENT_BACK = f"group {{subject}} went back in {{topics}} {_BETWEEN}; {_MAY_SKIP}"
     GROUP_CHANGED_TYPE = (
         f"group {{subject}} changed its type {_BETWEEN}; it is restored with the earlier one; for "
-        "the later one, run `{0}` and then `{1}`"
+        "the later one, delete the group with its restored offsets, `{0}`, and then let it start "
+        "at the beginning, `{1}`"
     )
     GROUP_STARTED = f"group {{subject}} got its first offsets in {{topics}} {_BETWEEN}; {_MAY_SKIP}"
     GROUP_STARTS_LATE = f"group {{subject}} changed {{changes}} {_BETWEEN}; {_MAY_SKIP}"
@@ -119,11 +114,13 @@ class FindingKind(Enum):
     OFFSET_KEPT = "group {subject}: the offset in {where} stays {offset}; the source has {wanted}"
     STORE_DIFFERS = "{store}"
     RETENTION_LIFTED = (
-        "topic {subject}: {key} is -1, because {value} would delete restored records at once: "
-        "`{0}`; a drill of this topic alone can keep the value with `{1}`"
+        "topic {subject}: {key} is -1, because {value} would delete restored records at once; "
+        "to set it back, which deletes those records: `{0}`; a drill of this topic alone can keep "
+        "the value with `{1}`, and then loses them too"
     )
     COMPACTION_LIFTED = (
-        f"topic {{subject}}: {{changes}}, because {_COMPACTED}; to undo that: {{cures}}"
+        f"topic {{subject}}: {{changes}}, because {_COMPACTED}; to turn compaction back on, which "
+        "deletes the other records: {cures}"
     )
     SETTING_LEFT_OUT = "{subject}: {reason}"
     FEWER_REPLICAS = (
@@ -255,79 +252,20 @@ def cure_text(cure: Cure) -> str:
     return " ".join(map(shell_word, cure))
 
 
-def some_of(names: Collection[str], count_max: int = 10) -> str:
-    """Join the first `count_max` names in sorted order for a message, and count the rest."""
-    return shortened(sorted(names), 0, "", count_max)
+def some_of(names: Collection[str]) -> str:
+    """Join the first ten names in sorted order for a message, and count the rest."""
+    return shortened(sorted(names), 0, "", 10)
 
 
-def summary(findings: Iterable[CopyFinding]) -> list[str]:
-    """Return the lines to print: a paragraph for each kind of finding, with the differences first.
+def report_lines(findings: Iterable[CopyFinding]) -> list[str]:
+    """Return a line for each distinct finding: first the notices, and then the differences.
 
-    If the differences do not fit into `LINES_MAX`, long commands are cut short. The kinds that
-    still do not fit are only counted.
+    Nothing is left out, because a finished restore cannot be repeated. The most serious lines come
+    last, where a terminal leaves them in view.
     """
-    order = list(FindingKind)
-    by_kind: dict[tuple[bool, FindingKind], list[CopyFinding]] = {}
-    for each in sorted(findings, key=lambda each: (not each.is_difference, order.index(each.kind))):
-        by_kind.setdefault((each.is_difference, each.kind), []).append(each)
-    is_whole = _differences_fit(by_kind.values())
-    if not is_whole:
-        by_kind = {key: [*map(_with_short_cures, alike)] for key, alike in by_kind.items()}
-    has_space = _differences_fit(by_kind.values())
-    lines, unshown = list[str](), list[str]()
-    for (is_difference, kind), alike in by_kind.items():
-        paragraph = _paragraph(alike, with_cures=is_difference and has_space)
-        if _height(lines + paragraph) <= LINES_MAX:
-            lines += paragraph
-        else:
-            severity = "difference(s)" if is_difference else "notice(s)"
-            unshown.append(f"{len(alike)} {severity} of the kind {kind.name.lower()}")
-    if unshown:
-        lines.append(f"quorate: not shown: {shortened(unshown, 0, '', NAMES_MAX)}")
-    if unshown or not is_whole or any(len(alike) > NAMES_MAX for alike in by_kind.values()):
-        # A finished restore cannot be repeated, not even as a dry run.
-        lines.append(
-            "quorate: --dry-run --output json lists all, on a cluster without these topics"
-        )
-    return lines
-
-
-def _differences_fit(kinds: Iterable[list[CopyFinding]]) -> bool:
-    paragraphs = [_paragraph(alike, True) for alike in kinds if alike[0].is_difference]
-    return sum(map(_height, paragraphs)) <= LINES_MAX
-
-
-def _with_short_cures(finding: CopyFinding) -> CopyFinding:
-    """Drop all options of a long command, so that it is refused instead of doing half the job."""
-    cures = [
-        (*cure[:4], "...") if len(cure_text(cure)) > LONG_CURE_CHARACTERS else cure
-        for cure in finding.cures
-    ]
-    return finding._replace(cures=tuple(cures))
-
-
-def _paragraph(alike: list[CopyFinding], with_cures: bool) -> list[str]:
-    """Spell out the first finding, and name the others. If they are few, add their own cures."""
-    first, *others = alike
-    lines = [f"quorate: {'differs: ' * first.is_difference}{first}"]
-    if not others:
-        return lines
-    names = shortened(list(dict.fromkeys(map(_name, others))), 0, "", NAMES_MAX - 1)
-    lines.append(f"  {len(alike)} of this kind, also: {names}")
-    said = {*first.cures}
-    for each in others if with_cures and len(alike) <= NAMES_MAX else ():
-        lines += [
-            f"  {_name(each)}: `{cure_text(cure)}`" for cure in each.cures if cure not in said
-        ]
-        said.update(each.cures)
-    return lines
-
-
-def _name(finding: CopyFinding) -> str:
-    if "partition" in finding.facts:
-        return f"{finding.subject}-{finding.facts['partition']}"
-    return finding.subject or str(finding)
-
-
-def _height(lines: list[str]) -> int:
-    return sum(len(line) // COLUMNS + 1 for line in lines)
+    ranks = {kind: rank for rank, kind in enumerate(reversed(FindingKind))}
+    lines = []
+    for each in sorted(findings, key=lambda each: (each.is_difference, ranks[each.kind])):
+        prefix = "quorate: differs:" if each.is_difference else "quorate:"
+        lines.append(f"{prefix} {each}")
+    return list(dict.fromkeys(lines))

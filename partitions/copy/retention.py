@@ -35,7 +35,8 @@ def retention_ms(settings: Mapping[str, str]) -> int:
 def lifted_text(topic: str, key: str, value: str, effect: str) -> str:
     """Return the message for a lifted retention, with the command that sets it back."""
     back = hint("quorate topic alter", topic, options=f"--config {key}={value}")
-    return f"topic {topic}: {key} is -1, because {value} {effect}: {back}"
+    purpose = "to set it back, which deletes those records"
+    return f"topic {topic}: {key} is -1, because {value} {effect}; {purpose}: {back}"
 
 
 class FirstSegment:

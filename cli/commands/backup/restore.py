@@ -13,7 +13,7 @@ from cli.commands.backup.options import (
     rate_option,
     store_options,
 )
-from cli.input.connection_options import typed_cluster_options
+from cli.input.connection_options import same_cluster_options
 from cli.input.values import MomentType
 from cli.shared_options import Setting, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
@@ -33,7 +33,6 @@ COLUMNS = {
     "offsets": "OFFSETS",
     "bytes": "BYTES",
 }
-ROWS_MAX = 10
 
 
 @click.command(
@@ -133,13 +132,13 @@ def restore(
     refused.
 
     Exits with 0 if everything that you asked for was restored unchanged, with 7 if something
-    differs from the original, and with 1 if the restore was refused or records are missing. The
-    text is a summary; --output json has every finding.
+    differs from the original, and with 1 if the restore was refused or records are missing. Keep
+    the output, because a finished restore cannot be repeated.
     """
     from cli.copying import backups, running
     from partitions.copy.backup.plan import RestoreSelection
     from partitions.copy.backup.restore import RestoreOptions
-    from partitions.copy.findings import summary
+    from partitions.copy.findings import report_lines
     from partitions.tools.security.collector import warn_of_ignored_groups
 
     choice = RestoreSelection(
@@ -155,13 +154,13 @@ def restore(
         redelivers=redeliver,
     )
     work = partial(backups.restore, location, target, choice=choice, options=options, store=store)
-    typed = typed_cluster_options(click.get_current_context(), target.servers)
-    done, findings = running.run(partial(work, dry_run=dry_run, cluster_options=typed))
+    cluster_options = same_cluster_options(click.get_current_context(), target.servers)
+    done, findings = running.run(partial(work, dry_run=dry_run, cluster_options=cluster_options))
     if output == "json":
         emit_json(done)
     else:
         _show(done)
-    for line in summary(findings):
+    for line in report_lines(findings):
         note(line)
     if dry_run:
         note("quorate: dry run: nothing was changed")
@@ -208,16 +207,12 @@ def _settings(given: tuple[tuple[str, str], ...]) -> dict[str, str]:
 
 
 def _show(done: Document) -> None:
-    from partitions.copy.findings import NAMES_MAX, some_of
-
     topics = done["topics"]
-    emit_rows("table", topics[:ROWS_MAX], COLUMNS)
-    if more := len(topics[ROWS_MAX:]):
-        echo(f"and {more} more topic(s), which --output json lists")
+    emit_rows("table", topics, COLUMNS)
     echo()
     groups = str(len(done["groups"]))
     if names := {name for t in topics if t["topic"] != t["source"] for name in t["groups"]}:
-        groups += f" (with offsets under the new topic names: {some_of(names, NAMES_MAX)})"
+        groups += f" (with offsets under the new topic names: {', '.join(sorted(names))})"
     record = {"time": done["time"], "ACLs": done["rules"]}
     record |= {key: done[key] for key in ("quotas", "users", "store")} | {"groups": groups}
     emit_record("table", record | ({"schemas": done["schemas"]} if done["schemas"] else {}))

@@ -27,7 +27,6 @@ from partitions.copy.findings import (
     config_options,
     difference,
     notice,
-    some_of,
 )
 from partitions.copy.model import (
     AclBinding,
@@ -101,11 +100,15 @@ def of_cluster(before: ClusterDescription, after: ClusterDescription) -> Iterato
     """Compare the cluster's settings, ACLs, quotas and users, as far as both points saw them."""
     unseen = {*before.unseen, *after.unseen}
     if CopySubject.SETTING not in unseen and (changed := _changed(before.settings, after.settings)):
-        yield notice(FindingKind.SETTINGS_CHANGED, "the cluster", changes=some_of(changed.values()))
+        yield notice(
+            FindingKind.SETTINGS_CHANGED, "the cluster", changes=", ".join(changed.values())
+        )
     earlier, later = entries.of_description(before), entries.of_description(after)
     for subject in (CopySubject.ACL, CopySubject.QUOTA, CopySubject.USER):
+        if subject in unseen:
+            continue
         old, new = earlier[subject], later[subject]
-        for key in sorted(old.keys() | new.keys()) if subject not in unseen else ():
+        for key in sorted(old.keys() | new.keys()):
             if old.get(key) == new.get(key):
                 continue
             name, _, thing = old.get(key) or new[key]
@@ -116,6 +119,9 @@ def of_cluster(before: ClusterDescription, after: ClusterDescription) -> Iterato
                 kind = FindingKind.ACL_REVOKED if allows == (key in old) else kind
             elif isinstance(thing, CopiedUser) and key in old:
                 kind = FindingKind.USER_REVOKED
+            elif subject is CopySubject.QUOTA:
+                values = " to ".join(each[key].value for each in (old, new) if key in each)
+                change = f"{change} ({values})"
             yield notice(kind, name, change=change)
 
 
@@ -277,7 +283,7 @@ def of_offsets(
 
 
 def _names(partitions: Iterable[SourcePartition], topics: Mapping[str, SourceTopic]) -> str:
-    return some_of({topics[at.topic_id].name for at in partitions}, 3)
+    return ", ".join(sorted({topics[at.topic_id].name for at in partitions}))
 
 
 def _share_reset(group: str, value: str = "earliest") -> Cure:

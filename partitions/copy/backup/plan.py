@@ -235,9 +235,7 @@ async def _points(
             f"{damage[0]}; the nearest intact recovery point is of {when}: restore it with "
             f"--time {when}, or with --skip-damaged"
         )
-    skipped += [
-        difference(FindingKind.POINT_DAMAGED, damage=text, time=when) for text in damage[:1]
-    ]
+    skipped += [difference(FindingKind.POINT_DAMAGED, damage=text, time=when) for text in damage]
     return index, before, after
 
 
@@ -587,9 +585,8 @@ async def _partition(
     extra = repository.packed(BackupSegment)
     if choice.all_records:
         extra = await _deleted_records(repository, plan, topic_partition, segments, copy, start)
-        if lacking := [each for each in extra if not each.key]:
-            more = f", and {len(lacking) - 1} later range(s)" if lacking[1:] else ""
-            differs(FindingKind.GAP, offsets=offsets_text(lacking[0].start, lacking[0].end) + more)
+        if lacking := [offsets_text(each.start, each.end) for each in extra if not each.key]:
+            differs(FindingKind.GAP, offsets=", ".join(lacking))
     if choice.time_ms is not None and held.source_end_min < end:
         later = OffsetSpan(max(start, held.source_end_min), end)
         end, damage = await cut(repository, segments, later, choice.time_ms)

@@ -5,15 +5,17 @@ from __future__ import annotations
 import json
 from string import Formatter
 
+import click
 import msgspec
 import pytest
 from msgspec.structs import replace
 
-from cli.commands.backup.restore import _show
+from cli.commands.backup.restore import _show, restore
+from cli.input.connection_options import same_cluster_options
 from partitions.copy.backup import changes
 from partitions.copy.backup.cutting import NewCopy, Verdict, choose
 from partitions.copy.backup.layout import RecoveryPoint
-from partitions.copy.findings import FindingKind, command, difference, notice, summary
+from partitions.copy.findings import FindingKind, command, difference, notice, report_lines
 from partitions.copy.model import (
     AclBinding,
     ClusterDescription,
@@ -223,17 +225,18 @@ def started(report, name):
     return report(FindingKind.GROUP_STARTED, name, cure, topics="t", **TIMES)
 
 
-def test_a_difference_comes_before_one_paragraph_of_many_notices():
+def test_the_most_serious_difference_comes_last_and_only_equal_findings_share_a_line():
     lost = difference(FindingKind.GAP, "t", partition=0, offsets="offset 3")
-    lines = summary([*[started(notice, f"g{number}") for number in range(200)], lost])
-    assert lines[0] == "quorate: differs: t-0: the backup does not have offset 3"
-    assert lines[2] == "  200 of this kind, also: g1, g2, g3, g4 and 195 more"
-    text = " ".join(lines)
-    assert (len(lines), text.count("EARLIER"), text.count("reset-offsets")) == (4, 1, 1)
+    found = [started(notice, "n"), started(difference, "d"), lost]
+    assert report_lines([*reversed(found), *found]) == [
+        f"quorate: {found[0]}",
+        f"quorate: differs: {found[1]}",
+        "quorate: differs: t-0: the backup does not have offset 3",
+    ]
 
 
-def test_each_of_a_few_differences_has_its_command():
-    text = " ".join(summary([started(difference, name) for name in ("a b", "-c", "{d}")]))
+def test_an_advised_command_can_be_pasted():
+    text = " ".join(report_lines([started(difference, name) for name in ("a b", "-c", "{d}")]))
     assert text.split("`")[1::2] == [
         "quorate group reset-offsets 'a b' --execute",
         "quorate group reset-offsets --execute -- -c",
@@ -251,35 +254,42 @@ def test_an_advised_command_goes_to_the_cluster_of_the_restore():
     ]
 
 
-@pytest.mark.parametrize(("topics", "is_whole"), [(30, True), (100, False)])
-def test_a_long_command_hides_no_difference(topics, is_whole):
-    options = [word for n in range(topics) for word in ("--topic", f"inventory.table_{n:020}")]
-    wide = command("group reset-offsets", "wide", *options)
-    found = [started(difference, "wide")._replace(cures=(wide,)), started(difference, "small")]
-    lines = summary(found)
-    assert lines[0].startswith("quorate: differs: group wide got its first offsets")
-    assert " ".join(lines).split("`")[1::2] == [
-        " ".join(wide) if is_whole else "quorate group reset-offsets wide ...",
-        "quorate group reset-offsets small --execute",
-    ]
-    assert ("--output json" in lines[-1]) != is_whole
+def test_an_advised_command_has_what_the_environment_chose(monkeypatch):
+    monkeypatch.setenv("QUORATE_PROFILE", "drill")
+    monkeypatch.setenv("QUORATE_CLIENT_CONFIG", "admin.properties")
+    options = same_cluster_options(click.Context(restore), "new:9092")
+    assert " ".join(options) == (
+        "--bootstrap new:9092 --profile drill --client-config admin.properties"
+    )
 
 
-@pytest.mark.parametrize("length", [8, 5000])
-def test_any_restore_fits_on_two_screens(length, capsys):
+def test_every_finding_is_printed_with_its_whole_commands():
     findings = []
     for kind in FindingKind:
         names = {name for _, name, _, _ in Formatter().parse(kind.value) if name}
-        facts = dict.fromkeys(names - {"subject", "cures", "0", "1"}, "x")
-        cures = ("--time", "1"), ("--time", "2")
-        for report in (notice, difference):
-            findings += [report(kind, f"{n:0{length}}", *cures, **facts) for n in range(20)]
+        for number in range(20):
+            facts = dict.fromkeys(names - {"subject", "cures", "0", "1"}, f"value {number}")
+            cures = ("--topic", f"{number:0500}"), ("--time", "2")
+            findings += [each(kind, f"s{number}", *cures, **facts) for each in (notice, difference)]
     assert json.loads(json.dumps(findings[0].to_json()))["kind"] == "fault"
-    topic = {"topic": "new", "source": "old", "groups": [f"g{number}" for number in range(99)]}
+    assert {*report_lines(findings)} == {
+        f"quorate: differs: {each}" if each.is_difference else f"quorate: {each}"
+        for each in findings
+    }
+
+
+def test_every_topic_and_group_is_printed(capsys):
+    groups = [f"g{number:02}" for number in range(99)]
+    topics = [{"topic": f"new{number}", "source": "old", "groups": groups} for number in range(50)]
     done = dict.fromkeys(["time", "rules", "quotas", "users", "store", "schemas"], 1)
-    _show(done | {"topics": [topic] * 500, "groups": topic["groups"]})
+    _show(done | {"topics": topics, "groups": groups})
     printed = capsys.readouterr().out
-    assert "490 more" in printed and "ACLs:" in printed and "new topic names: g0" in printed
-    lines = printed.splitlines() + summary(findings)
-    assert sum(len(line) // 80 + 1 for line in lines) <= 60
-    assert "not shown" in lines[-2] and "difference(s)" in lines[-2]
+    assert all(each["topic"] in printed for each in topics) and ", ".join(groups) in printed
+
+
+def test_a_change_is_named_with_all_its_values():
+    settings = {f"key{number}": "1" for number in range(20)}
+    after = replace(BEFORE, settings=settings, quotas=[replace(QUOTA, value=2.0)])
+    of_settings, of_quota = map(str, compared(after))
+    assert all(f"{key} from the default to 1" in of_settings for key in settings)
+    assert "was changed (1.0 to 2.0) between" in of_quota
