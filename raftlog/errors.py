@@ -5,8 +5,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from enum import IntEnum
+from typing import Final
 
 from raftlog.types import ReplicaId
+
+KEEP_OLD_DATA: Final = (
+    "The old files may be the only copy: move them away, and delete them only when the other nodes "
+    "serve all data without them (`quorate cluster health`)"
+)
+"""Follows all advice to format a data directory that was in use."""
 
 
 class RaftError(Exception):

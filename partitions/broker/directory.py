@@ -27,7 +27,7 @@ from raftlog.disk.segment_log import SegmentLog
 from raftlog.disk.stale_directory import refuse_stale_directory
 from raftlog.engine.opening import Known, open_log
 from raftlog.engine.returning import check_readable, is_final
-from raftlog.errors import CorruptLog, Misconfigured
+from raftlog.errors import KEEP_OLD_DATA, CorruptLog, Misconfigured
 from raftlog.seams import FileSystem
 from raftlog.types import METADATA_GROUP, Configuration
 from raftlog.wal.references import RunAll
@@ -207,5 +207,5 @@ def _refuse_lost_log(fs: FileSystem) -> None:
             f"{WAL_DIRECTORY}/: the write-ahead log is empty, but {found[0]} needs entries of it. "
             "Is its disk mounted? If it was removed, so were votes and entries acknowledged to "
             "others, so this broker must not start like a new one. Restore the files, or format "
-            "the data directory again with a new id"
+            f"the data directory again with a new id. {KEEP_OLD_DATA}"
         )

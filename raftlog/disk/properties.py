@@ -42,10 +42,11 @@ from types import TracebackType
 from typing import Final, NamedTuple
 
 from raftlog.addresses import join
+from raftlog.disk import known_peers
 from raftlog.disk.access import explain
 from raftlog.disk.fs import OsFileSystem, replace_file
 from raftlog.disk.known_peers import FORMATTING_BYTES
-from raftlog.errors import Misconfigured
+from raftlog.errors import KEEP_OLD_DATA, Misconfigured
 from raftlog.seams import FileSystem
 from raftlog.types import ReplicaId
 
@@ -73,6 +74,13 @@ _RECOVERY_KEYS: Final = ("recovery", "abandoned")
 _FORMATTING_KEYS: Final = ("formatting",)
 _ALL_KEYS: Final = (*_KEYS, *_RECOVERY_KEYS, *_FORMATTING_KEYS)
 _RECOVERY: Final = re.compile(r"([1-9][0-9]{0,8})\.[0-9a-f]{16}")
+_LOST_FILE: Final = (
+    f"the directory has been in use, but its {FILE_NAME} is gone. To keep the data, restore that "
+    "file from a copy. A cluster's only broker can also recreate it: format an empty directory "
+    f"with the same cluster, node and directory ids, and copy its {FILE_NAME} here. To do without "
+    "the data, format an empty directory, with `--directory-id new` if the cluster lives on. "
+    f"{KEEP_OLD_DATA}"
+)
 
 
 class Voter(NamedTuple):
@@ -280,7 +288,7 @@ def write_properties(fs: FileSystem, properties: Properties) -> None:
     if fs.exists(FILE_NAME):
         raise Misconfigured(
             f"the directory is formatted already ({FILE_NAME} exists): its id cannot be changed. "
-            "To give up its data, remove the directory and format it again"
+            f"Format an empty directory instead. {KEEP_OLD_DATA}"
         )
     replace_file(fs, FILE_NAME, encode_properties(properties))
 
@@ -310,12 +318,24 @@ def mark_directory(fs: FileSystem, version: int) -> None:
         replace_properties(fs, present._replace(upgraded=version - FORMATTING_VERSION))
 
 
+def was_used(fs: FileSystem) -> bool:
+    """Return whether a node has run on this directory.
+
+    An empty `wal` does not count, because it may be the mount point of a new disk.
+    """
+    if fs.exists(known_peers.FILE_NAME):
+        return True
+    return fs.exists("wal") and any(name != "lost+found" for name in fs.listdir("wal"))
+
+
 def read_properties(fs: FileSystem) -> Properties:
     """Read `meta.properties` in the root of `fs`. Raises Misconfigured if it is missing or
     invalid."""
     try:
         file = fs.open(FILE_NAME)
     except FileNotFoundError:
+        if was_used(fs):
+            raise Misconfigured(_LOST_FILE) from None
         raise Misconfigured(
             f"there is no {FILE_NAME}: the directory is not formatted, or not the one you mean. "
             "Is its disk mounted? If so, format it with `quorate storage format`; if it was in use "

@@ -30,7 +30,7 @@ from raftlog.disk.snapshot_file import (
     put_in_place,
     remove_unfinished,
 )
-from raftlog.errors import Compacted, CorruptLog, DiskFailed
+from raftlog.errors import KEEP_OLD_DATA, Compacted, CorruptLog, DiskFailed
 from raftlog.seams import File, FileSystem, Reactor
 from raftlog.storage import Checkpoint
 from raftlog.thresholds import threshold
@@ -221,7 +221,7 @@ class SegmentLog:
             raise CorruptLog(
                 f"{self._path}: its files end at entry {self._last.index}, but entries up to "
                 f"{trusted} had been durable; this replica must not vote: restore them, or "
-                "format the data directory again under a new id"
+                f"format the data directory again under a new id. {KEEP_OLD_DATA}"
             )
         # The other segments are removed only now, after the log has proved to reach `trusted`.
         for first in firsts:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from itertools import takewhile
 from random import Random
 
-from raftlog.errors import CorruptLog, DiskFailed
+from raftlog.errors import KEEP_OLD_DATA, CorruptLog, DiskFailed
 from raftlog.seams import FileSystem
 from raftlog.volumes import usable_bytes
 from raftlog.wal.format import WalSegmentHeader, new_epoch
@@ -142,7 +142,7 @@ def _refuse_lost(fs: FileSystem, directory: str, synced: int, result: WalScan) -
                 f"{directory}/: the write-ahead log of this directory is missing or empty. It held "
                 "votes and entries that other replicas rely on, so this replica must not start as "
                 "if it were new. Is its disk mounted? Restore the files, or format the data "
-                "directory again under a new id"
+                f"directory again under a new id. {KEEP_OLD_DATA}"
             )
         return
     where = f" ({result.cut})" if result.cut else ""
@@ -151,7 +151,7 @@ def _refuse_lost(fs: FileSystem, directory: str, synced: int, result: WalScan) -
         f"to {synced} had been durable, according to {directory}/{NAME}: a file was "
         "removed, cut short or overwritten. The lost data may have been acknowledged, so this "
         "replica must not vote: restore the files, or format the data directory again under a "
-        "new id"
+        f"new id. {KEEP_OLD_DATA}"
     )
 
 

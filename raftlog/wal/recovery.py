@@ -22,7 +22,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from raftlog.errors import CorruptLog
+from raftlog.errors import KEEP_OLD_DATA, CorruptLog
 from raftlog.seams import FileSystem
 from raftlog.wal.closed_file import OPEN_SEGMENTS, close_segment
 from raftlog.wal.format import (
@@ -155,7 +155,7 @@ def _check_size(path: str, size: int, promised: int) -> None:
         raise CorruptLog(
             f"{path} is {size} bytes long, but {promised} bytes of it had been durable: it was cut "
             "short. The lost data may have been acknowledged, so this replica must not vote: "
-            "restore the file, or format the data directory again under a new id"
+            f"restore the file, or format the data directory again under a new id. {KEEP_OLD_DATA}"
         )
 
 
@@ -166,7 +166,7 @@ def _read_header(fs: FileSystem, path: str) -> WalSegmentHeader | None:
     except ValueError as error:
         raise CorruptLog(
             f"{path}: {error}. This replica must not vote with it: restore the file, or format "
-            "the data directory again under a new id"
+            f"the data directory again under a new id. {KEEP_OLD_DATA}"
         ) from None
     finally:
         file.close()
@@ -237,7 +237,7 @@ def _refuse_missing(directory: str, found: list[Found], result: WalScan, low: in
         raise CorruptLog(
             f"{directory}: group commits {low}..{found[0].header.first_round - 1} are missing, "
             f"and those up to {durable} had been durable. This replica must not vote: restore the "
-            "missing file, or format the data directory again under a new id"
+            f"missing file, or format the data directory again under a new id. {KEEP_OLD_DATA}"
         )
 
 
@@ -310,5 +310,5 @@ def _refuse(directory: str, broken: WalSegment, position: int, number: int, proo
     raise CorruptLog(
         f"{directory}/{broken.name}: group commit {number} at byte {position} is damaged, "
         f"but had been durable, according to {proof}. This replica must not vote or acknowledge: "
-        "restore the file, or format the data directory again under a new id"
+        f"restore the file, or format the data directory again under a new id. {KEEP_OLD_DATA}"
     )

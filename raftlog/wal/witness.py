@@ -25,7 +25,7 @@ from typing import Final
 
 from crc32c import crc32c
 
-from raftlog.errors import CorruptLog
+from raftlog.errors import KEEP_OLD_DATA, CorruptLog
 from raftlog.seams import FileSystem
 from raftlog.wal.state import WalSegment
 
@@ -135,7 +135,7 @@ def _claims(path: str, content: bytes) -> list[int]:
     if any(content) and not any(claims):
         raise CorruptLog(
             f"{path}: both records are damaged. This replica must not vote: "
-            "restore the file, or format the data directory again under a new id"
+            f"restore the file, or format the data directory again under a new id. {KEEP_OLD_DATA}"
         )
     return claims
 

@@ -48,6 +48,23 @@ def test_a_formatted_directory_says_whose_it_is(quorate: Runner, tmp_path: Path)
     assert json.loads(shown.out)["voters"] == VOTERS
 
 
+@pytest.mark.parametrize("left", ["peers", "wal/witness"])
+@pytest.mark.parametrize("more", [(), ("--ignore-formatted",), ("--directory-id", "new")])
+def test_a_used_directory_without_its_properties_is_refused(quorate, tmp_path, left, more) -> None:
+    (tmp_path / left).parent.mkdir(exist_ok=True)
+    (tmp_path / left).touch()
+    result = format_(quorate, tmp_path, *more)
+    assert result.code == ExitCode.PRECONDITION
+    assert "has been in use" in result.err and "may be the only copy" in result.err
+    assert not (tmp_path / FILE_NAME).exists()
+
+
+def test_mount_points_do_not_make_a_directory_used(quorate: Runner, tmp_path: Path) -> None:
+    for name in ("lost+found", "wal/lost+found", "partitions"):
+        (tmp_path / name).mkdir(parents=True)
+    assert format_(quorate, tmp_path).code == ExitCode.OK
+
+
 def test_a_settings_file_supplies_what_is_not_given(quorate: Runner, tmp_path: Path) -> None:
     data = tmp_path / "data"
     config = tmp_path / "broker.toml"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -12,6 +14,7 @@ from cli.exits import ExitCode
 from raftlog import free_ports
 from tests.live.cluster import ROOT, Broker, Cluster, ask
 from tests.live.conftest import COMMAND_S, Result
+from tests.live.limited_broker import COMMAND, LimitedBroker
 
 pytestmark = pytest.mark.live
 
@@ -113,3 +116,33 @@ def test_a_directory_whose_properties_are_damaged(
     content = path.read_bytes()
     path.write_bytes(content[: len(content) // 2])
     refused(broker, ExitCode.PRECONDITION, "meta.properties", settings=(formatted,))
+
+
+def test_a_sole_broker_keeps_its_records_by_the_advice_for_lost_properties(tmp_path: Path) -> None:
+    def run(*arguments, text=""):
+        command = [*COMMAND, *map(str, arguments)]
+        return subprocess.run(
+            command, input=text, capture_output=True, text=True, timeout=COMMAND_S, check=False
+        )
+
+    def format_(directory, voter):
+        ids = "--node-id=1", "--cluster-id=limited", f"--voter={voter}"
+        return run("storage", "format", "--data-dir", directory, *ids)
+
+    data, empty = tmp_path / "data", tmp_path / "empty"
+    with LimitedBroker(tmp_path, {}, "wal.part.bytes=1048576") as sole:
+        sole.start()
+        assert run("topic", "create", "words", "-b", sole.bootstrap).returncode == 0
+        assert run("produce", "words", "-b", sole.bootstrap, text="kept\n").returncode == 0
+        sole.kill()
+        (data / "meta.properties").unlink()
+        assert sole.launch().wait(COMMAND_S) == ExitCode.PRECONDITION
+        assert "copy its meta.properties here" in sole.log
+
+        refusal = format_(data, f"1@127.0.0.1:1:{'f' * 32}")
+        assert refusal.returncode == ExitCode.PRECONDITION
+        voter = re.search(r"`--voter (\S+)`", refusal.stderr)[1]
+        assert format_(empty, voter.replace("HOST:PORT", "127.0.0.1:1")).returncode == 0
+        shutil.copy(empty / "meta.properties", data)
+        sole.start()
+        assert run("consume", "words", "--until-end", "-b", sole.bootstrap).stdout == "kept\n"

@@ -10,6 +10,7 @@ from metadata.cluster.codec import check_record
 from metadata.cluster.errors import RecordError
 from metadata.cluster.records import ClusterCreated, FirstUser, VotersSet
 from metadata.quorum.first_users import write_first_users
+from metadata.quorum.groups import METADATA_DIRECTORY
 from partitions.tools.errors import Invalid, PreconditionFailed
 from raftlog.disk.fs import OsFileSystem, make_directory
 from raftlog.disk.known_peers import FORMATTING_BYTES
@@ -19,9 +20,11 @@ from raftlog.disk.properties import (
     Voter,
     encode_properties,
     read_properties,
+    was_used,
     write_properties,
 )
-from raftlog.errors import DiskFailed, Misconfigured
+from raftlog.disk.snapshot_file import SnapshotReader
+from raftlog.errors import KEEP_OLD_DATA, CorruptLog, DiskFailed, Misconfigured
 
 
 def parse_voters(text: str) -> tuple[Voter, ...]:
@@ -63,6 +66,9 @@ def format_directory(
     A formatted directory raises PreconditionFailed, unless `ignore_formatted` is set and it has the
     same properties. `any_id` means that the directory id was generated just now, so an existing one
     is accepted. `users` are the first users of a new cluster.
+
+    A used directory that has lost its meta.properties raises PreconditionFailed too: under a new
+    identity, its old logs and votes would mislead the other brokers.
     """
     try:
         # Checked first, so that a mistake leaves no empty directory behind.
@@ -71,7 +77,7 @@ def format_directory(
             _check_for_metadata(wanted)
         make_directory(str(data), 0o777)
         fs = OsFileSystem(data)
-        if not fs.exists(FILE_NAME):
+        if not fs.exists(FILE_NAME) and not was_used(fs):
             # The properties file marks the directory as formatted, so it is written last. A crash
             # cannot leave a formatted directory without its users.
             if users:
@@ -81,7 +87,9 @@ def format_directory(
         found = read_properties(fs)
     except ValueError as error:
         raise Invalid(f"cannot format {data}: {error}") from error
-    except (Misconfigured, DiskFailed, OSError) as error:
+    except Misconfigured as error:
+        raise PreconditionFailed(f"cannot format {data}: {error}{_former_ids(data)}") from error
+    except (DiskFailed, OSError) as error:
         raise PreconditionFailed(f"cannot format {data}: {error}") from error
     found = found._replace(formatting=b"", upgraded=0)  # These two are not given by the user.
     if any_id and not any(voter.directory_id == found.directory_id for voter in found.voters):
@@ -94,8 +102,23 @@ def format_directory(
     if found != wanted:
         raise PreconditionFailed(
             f"{data} is already formatted, with a different {_difference(found, wanted)}; use "
-            "another directory, or remove this one and its data"
+            f"an empty directory. {KEEP_OLD_DATA}"
         )
+
+
+def _former_ids(data: Path) -> str:
+    """Return a sentence with the ids of the directory's sole voter, or "" if they are unknown.
+
+    A directory id that `--standalone` has drawn is in no settings file.
+    """
+    try:
+        snapshot = SnapshotReader(OsFileSystem(data), METADATA_DIRECTORY).meta()
+    except (CorruptLog, DiskFailed, OSError):
+        return ""
+    if len(snapshot.configuration.voters) != 1:
+        return ""
+    node, directory = snapshot.configuration.voters[0]
+    return f". The metadata here was written with `--voter {node}@HOST:PORT:{directory.hex()}`"
 
 
 def _check_for_metadata(wanted: Properties) -> None:

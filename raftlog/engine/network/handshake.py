@@ -23,7 +23,7 @@ from raftlog.cbor_schema import Bytes, CborTable, Id, Int, Items, Maybe, SchemaE
 from raftlog.disk.properties import Properties
 from raftlog.engine.network import timelines
 from raftlog.engine.network.timelines import Timeline
-from raftlog.errors import PeerFault
+from raftlog.errors import KEEP_OLD_DATA, PeerFault
 from raftlog.types import ReplicaId
 from raftlog.untrusted_cbor import InvalidCbor, decode_plain
 
@@ -252,7 +252,7 @@ def _check_initial_voters(mine: Hello, theirs: Hello) -> None:
             f"this directory was formatted as one of the voters {_listed(mine.voters)}, the one of "
             f"node {theirs.replica.node} as one of {_listed(theirs.voters)}, but there can be only "
             "one first quorum. Format the wrong one again; a node that joins an existing cluster "
-            "must not be listed as a voter itself"
+            f"must not be listed as a voter itself. {KEEP_OLD_DATA}"
         )
 
 
@@ -321,7 +321,8 @@ def _check_sides(mine: Hello, theirs: Hello) -> None:
         raise IncompatibleDirectory(
             f"node {node} comes with directory {theirs.replica.directory.hex()}, which a forced "
             "recovery of this directory abandoned: it can never rejoin, because what it holds "
-            "may contradict what was decided without it. Stop it, and format a new directory for it"
+            "may contradict what was decided without it. Stop it, move its data away, and format a "
+            "new directory for it"
         )
     if mine.replica in theirs.abandoned:
         raise IncompatibleDirectory(
@@ -348,15 +349,19 @@ def _check_memory(mine: Hello, theirs: Hello) -> None:
         raise IncompatibleDirectory(
             f"node {theirs.replica.node}: directory {directory.hex()} was formatted again since it "
             "was met. It has forgotten what it voted for and acknowledged, and is refused under "
-            "that id: format it with `--directory-id new`"
+            "that id. If it belongs to a new cluster that reuses these ids, this directory is the "
+            "one left over from the former cluster. Otherwise give that node an empty directory, "
+            f"formatted with `--directory-id new`. {KEEP_OLD_DATA}"
         )
     directory, formatting = theirs.met
     if directory == mine.replica.directory and mine.formatting not in (b"", formatting):
         raise IncompatibleDirectory(
             f"node {theirs.replica.node} has met this directory ({directory.hex()}) before it was "
-            "formatted again: it has forgotten what it voted for and acknowledged, so the others "
-            "refuse it. Stop this broker, and format the directory with `--directory-id new`: it "
-            "then takes part as a new replica; a broker that voted gets back its vote"
+            "formatted again: it has forgotten what it voted for and acknowledged, so that node "
+            "refuses it. If this is a new cluster that reuses the ids of a former one, change "
+            f"nothing here: node {theirs.replica.node} still has the former cluster's directory. "
+            "If this broker has lost its disk, give it an empty directory, formatted with "
+            f"`--directory-id new`; a broker that voted gets back its vote. {KEEP_OLD_DATA}"
         )
 
 
