@@ -81,6 +81,7 @@ def state(broker, topic, delay_topic):
         ("2959248f", True),
         ("d97e24aa", True),
         ("d95f8d78", True),
+        ("274debc7", True),
     ],
 )
 def test_acls_and_a_half_delivered_delay_topic_are_restored_and_continued(
