@@ -38,7 +38,7 @@ from raftlog.disk.properties import DirectoryLock
 from raftlog.engine import Engine, MachineReplica
 from raftlog.engine.state_machine import SNAPSHOT_BYTES
 from raftlog.errors import CorruptLog, Misconfigured
-from raftlog.host import Complaints, RaftHost, poller
+from raftlog.host import Complaints, RaftHost
 from raftlog.host.forks import keep_from_children
 from raftlog.host.heap import Heap
 from raftlog.host.reactor import Wake
@@ -156,7 +156,6 @@ class _Supervisor:
     async def run(self, nursery: trio.Nursery, *, task_status: trio.TaskStatus[None]) -> None:
         """Hold the directory's lock and run members, until one fails for another reason."""
         opened, backoff = self.prepare(), Backoff(full_disk.CHECK_S, full_disk.PAUSE_MAX_S)
-        poller.current().wait_directly()
         own_certificates = len(self.protection.followed)
         with keep_from_children(DirectoryLock(opened.host.fs.root)) as lock:
             while True:

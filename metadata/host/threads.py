@@ -17,11 +17,13 @@ import trio
 from metadata.host.background import closed_by
 from metadata.host.events import Events
 from metadata.host.green_threads import refuse_green_threads
+from metadata.host.member import LocalStore
 from metadata.host.releases import outer_caller
 from metadata.host.signals import on_termination
 from metadata.host.store import Store
 from metadata.store.errors import Closed
 from metadata.store.values import Event
+from raftlog.host import poller
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -92,6 +94,8 @@ class StoreThread:
                 return
             async with self._opener() as self.store, trio.open_nursery() as self._nursery:
                 self._scope = self._nursery.cancel_scope
+                if isinstance(self.store, LocalStore):
+                    poller.current().wait_directly()
                 await trio.lowlevel.checkpoint_if_cancelled()
                 self.opened.set_result(None)
                 await trio.sleep_forever()

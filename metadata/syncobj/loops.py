@@ -13,6 +13,8 @@ from typing import Any, Protocol
 
 import trio
 
+from raftlog.host import poller
+
 Main = Callable[[], Awaitable[None]]
 BUSY_S = 0.01
 """A call of `doTick` that keeps finding more work returns after this many seconds, or after its
@@ -43,8 +45,12 @@ class ThreadLoop:
 
     def start(self) -> None:
         if self.thread is None:
-            self.thread = threading.Thread(target=trio.run, args=[self._main], daemon=True)
+            self.thread = threading.Thread(target=trio.run, args=[self._run], daemon=True)
             self.thread.start()
+
+    async def _run(self) -> None:
+        poller.current().wait_directly()
+        await self._main()
 
     def tick(self, wait_s: float) -> None:
         """Do nothing, because the background thread does all the work."""

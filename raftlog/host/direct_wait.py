@@ -2,9 +2,13 @@
 nothing else to do.
 
 One iteration of trio's scheduler costs as much as handling a small message, and each message or
-completed sync would take one. So a broker, or a member of the store, stays in the poller between
-inputs. It returns to trio as soon as a task is woken, one of trio's own descriptors is ready, or
-trio's next deadline has come. No task waits longer than it would otherwise.
+completed sync would take one. So a loop of our own stays in the poller between inputs. It returns
+to trio as soon as a task is woken, one of trio's own descriptors is ready, or trio's next deadline
+has come. No task waits longer than it would otherwise.
+
+A loop that belongs to a user's program must not do that. An exception from the program's signal
+handler would surface in the poller, a system task, which trio reports as an internal error. The
+instrument would also slow down each of the program's task switches.
 
 Trio does not publish the descriptor on which it waits. If a release of trio has it elsewhere, the
 poller returns to trio for every wait, which is only slower.
@@ -70,16 +74,8 @@ class DirectWait:
 
 
 def descriptor_of_trio(task: Task) -> int | None:
-    """Return the epoll descriptor of the trio loop that runs `task`, or None if it is not found, or
-    if the task must not block on it.
-
-    As the guest of another event loop, it would hold up the host. And a program that times its
-    tasks' steps would take each wait for a stall.
-    """
+    """Return the epoll descriptor of the trio loop that runs `task`, or None if it is not found."""
     try:
-        runner = task._runner
-        if runner.is_guest or "after_task_step" in runner.instruments:
-            return None
-        return int(getattr(runner.io_manager, "_epoll").fileno())  # noqa: B009
+        return int(getattr(task._runner.io_manager, "_epoll").fileno())  # noqa: B009
     except AttributeError:
         return None

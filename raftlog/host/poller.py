@@ -98,11 +98,9 @@ class Poller:
         iteration of trio's scheduler. Each wait is reported to `watch`, which measures the event
         loop's stalls.
 
-        Return False if this system, this release of trio or this loop does not allow that. After a
-        call that has succeeded, further ones change nothing.
+        Only the code that has started the loop may call this, once. Return False if this system or
+        this release of trio does not allow it.
         """
-        if self._direct is not None:
-            return True
         own, of_trio = self._watch.descriptor, descriptor_of_trio(self._task)
         if own is None or of_trio is None:
             return False

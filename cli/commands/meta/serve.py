@@ -312,7 +312,9 @@ async def _run(
 
     from metadata import open
     from metadata.host.background import background
+    from raftlog.host import poller
 
+    poller.current().wait_directly()
     with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
         with trio.CancelScope() as scope:
 

@@ -21,6 +21,7 @@ from metadata.store.errors import Closed, LeaseLost
 from raftlog import free_ports
 from raftlog.addresses import split
 from raftlog.errors import CorruptLog, DiskFailed
+from raftlog.host import poller
 from tests.live.waiting import wait_for
 
 PATIENCE_S = 60
@@ -65,6 +66,22 @@ def test_open_is_cancelled_with_asyncio(waiting, after_s):
 
     with pytest.raises(TimeoutError):
         asyncio.run(main())
+
+
+async def test_a_member_leaves_the_programs_trio_loop_as_it_is(tmp_path, addresses):
+    async with metadata.open(tmp_path, addresses[0], timeout=PATIENCE_S) as store:
+        await store.put("key", "value")
+        assert poller.current()._direct is None
+        assert not trio.lowlevel.current_task()._runner.instruments["_all"]
+
+
+def test_a_member_in_its_own_thread_waits_directly(tmp_path, addresses, monkeypatch):
+    threads = []
+    monkeypatch.setattr(
+        poller.Poller, "wait_directly", lambda self: threads.append(threading.current_thread())
+    )
+    blocking.open(tmp_path, addresses[0]).close()
+    assert [thread.name for thread in threads] == ["store"]
 
 
 def once_it_listens(address, act):

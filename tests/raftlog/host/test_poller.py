@@ -8,7 +8,6 @@ import threading
 from collections.abc import AsyncIterator
 from contextlib import ExitStack, asynccontextmanager
 from functools import partial
-from queue import SimpleQueue
 from types import SimpleNamespace
 
 import pytest
@@ -242,31 +241,6 @@ async def test_passes_follow_each_other_without_trio_until_one_wakes_a_task() ->
         theirs.send(b"a")
         await done.wait()
     assert len(seen) == 50 and len(set(seen)) == 1
-
-
-async def test_a_program_that_times_its_tasks_sees_no_wait_as_a_stall() -> None:
-    class Steps(trio.abc.Instrument):
-        def after_task_step(self, task: trio.lowlevel.Task) -> None:
-            pass
-
-    trio.lowlevel.add_instrument(Steps())
-    assert not poller.current().wait_directly()
-
-
-def test_a_guest_of_another_loop_does_not_block_it() -> None:
-    async def guest() -> bool:
-        return poller.current().wait_directly()
-
-    due, outcomes = SimpleQueue(), []
-    trio.lowlevel.start_guest_run(
-        guest,
-        run_sync_soon_threadsafe=due.put,
-        done_callback=outcomes.append,
-        host_uses_signal_set_wakeup_fd=True,
-    )
-    while not outcomes:
-        due.get()()
-    assert outcomes[0].unwrap() is False
 
 
 @needs_epoll
