@@ -17,6 +17,7 @@ from typing import Any, Final, NoReturn
 
 import cbor2
 import trio
+from trio.lowlevel import wait_readable
 
 from metadata.host.auth import hash_in_threads
 from metadata.host.protection import Protection
@@ -32,7 +33,7 @@ from raftlog.cbor_schema import ANYTHING, CborSchema
 from raftlog.engine.network.handshake import other_secret
 from raftlog.errors import PeerFault, WrongSecret
 from raftlog.framing import PREFIX, FrameTaker
-from raftlog.host.accepting import Acceptor
+from raftlog.host.accepting import accept
 from raftlog.host.authentication import demand_proof, draw_nonce, prove, read_hello_frame
 from raftlog.host.connecting import Connector, Patience
 from raftlog.host.limited_log import Complaints
@@ -279,14 +280,17 @@ class StoreGuests:
         connection."""
         sock, hello, peer = plain, b"", peer_of(plain)
         try:
-            with trio.move_on_after(HELLO_S):
-                try:
-                    sock = await self.connections.protection.accepted(plain)
+            try:
+                with trio.fail_after(HELLO_S):
+                    await wait_readable(plain)
+                # The handshake has its own limit, which leaves out the wait behind other clients.
+                sock = await self.connections.protection.accepted(plain)
+                with trio.fail_after(HELLO_S):
                     hello = await read_hello_frame(sock)
-                except PeerFault as error:
-                    self.complaints.warning("client refused", peer=peer, reason=str(error))
-                except OSError:
-                    pass  # it has gone
+            except PeerFault as error:
+                self.complaints.warning("client refused", peer=peer, reason=str(error))
+            except (OSError, trio.TooSlowError):
+                pass  # it has gone, or is silent
             if hello.startswith(MAGIC):
                 await self._serve(sock, hello)
             elif hello:
@@ -394,7 +398,11 @@ async def serve_connections(
     lines: Complaints,
 ) -> NoReturn:
     """Accept connections, and `serve` each of them. Connections beyond `most` at a time are
-    closed."""
+    closed.
+
+    Only one is accepted in each turn of the event loop. So a burst of short connections waits in
+    the backlog while the earlier ones are answered, instead of running into the limit.
+    """
     listener.setblocking(False)
     held: Counter[str] = Counter()
 
@@ -406,10 +414,9 @@ async def serve_connections(
         if left := held.pop(host) - 1:
             held[host] = left
 
-    acceptor = Acceptor(listener, lines)
     async with trio.open_nursery() as nursery:
         while True:
-            sock, peer = await acceptor.accept()
+            sock, peer = await accept(listener, lines)
             if len(nursery.child_tasks) < most:
                 nursery.start_soon(run, sock, peer.rpartition(":")[0])
             else:

@@ -16,8 +16,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NoReturn
 
-from trio.lowlevel import wait_readable
-
 from metadata.input.certificates import read_pem
 from metadata.store import arguments
 from metadata.store.tls import MEMBER_URI, Tls
@@ -155,13 +153,11 @@ class Protection:
 
     async def accepted(self, sock: socket.socket) -> socket.socket:
         """Perform the server's TLS handshake, if there is to be one, and return the socket to use
-        from then on. Raises PeerFault and OSError."""
+        from then on. `sock` must be readable. Raises PeerFault and OSError."""
         if self.accepting is None:
             return sock
-        if not self.required:
-            await wait_readable(sock)
-            if sock.recv(1, socket.MSG_PEEK) != bytes([HANDSHAKE_RECORD]):
-                return sock
+        if not self.required and sock.recv(1, socket.MSG_PEEK) != bytes([HANDSHAKE_RECORD]):
+            return sock
         try:
             return await _after_handshake(TlsSocket(sock, self.accepting.current, server=True))
         except NotTls:

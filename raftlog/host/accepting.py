@@ -66,8 +66,8 @@ class Acceptor:
 async def accept(listener: socket.socket, lines: Complaints) -> tuple[socket.socket, str]:
     """Accept one connection in this turn of the event loop.
 
-    This is for ports with `Newcomers`, where a burst would close the connections before it, whose
-    handshakes have had no turn yet.
+    This is for ports whose limit a burst would reach before its first connections have had a turn,
+    such as those with `Newcomers`.
     """
     return await Acceptor(listener, lines, per_turn=1).accept()
 
