@@ -12,7 +12,6 @@ from __future__ import annotations
 import json
 import os
 import secrets
-import subprocess
 import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
@@ -21,6 +20,8 @@ from pathlib import Path
 from runpy import run_path
 from threading import Lock
 from typing import IO, TYPE_CHECKING, Any
+
+from .fixture.unmocked import subprocess
 
 if TYPE_CHECKING:
     from .fixture.admin import FixtureAdmin

@@ -10,11 +10,14 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
+from runpy import run_path
+from unittest import mock
 
 import pytest
 from confluent_kafka import Consumer
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from partitions.fixture import unmocked
 from partitions.fixture.rebalance import JoiningConsumer
 from partitions.testbroker import kafka_broker
 from tests.isolation import python_path
@@ -203,6 +206,33 @@ def test_a_group_of_the_consumer_protocol_is_rebalanced(count: int) -> None:
     ):
         poll_during(consumer, lambda: kafka.rebalance("billing"))
         assert len(revoked) == count // 2
+
+
+@contextmanager
+def mocked_subprocess() -> Iterator[None]:
+    """Replace all that the module offers, and the methods of its class."""
+    methods = dict.fromkeys(["communicate", "wait", "poll", "terminate", "kill"], mock.DEFAULT)
+    with (
+        mock.patch.multiple(subprocess.Popen, **methods),
+        mock.patch.multiple(subprocess, **dict.fromkeys(subprocess.__all__, mock.DEFAULT)),
+    ):
+        yield
+
+
+def test_a_mock_that_is_in_force_at_the_import_is_not_kept() -> None:
+    with mocked_subprocess(), mock.patch.dict(sys.modules, subprocess=mock.Mock()):
+        own = run_path(unmocked.__file__)["subprocess"]
+    assert own.run(["echo", "real"], capture_output=True).stdout == b"real\n"
+
+
+def test_a_test_may_mock_subprocess(tmp_path: Path) -> None:
+    (tmp_path / "topics.toml").write_text("[topics.declared]\npartitions = 1\n")
+    settings = {"heartbeat.interval.ms": 100}
+    with mocked_subprocess(), kafka_broker() as kafka:
+        kafka.apply(tmp_path / "topics.toml")
+        assert kafka.topics() == {"declared"}
+        with sole_member(kafka, 2, settings) as consumer:
+            poll_during(consumer, lambda: kafka.rebalance("billing"))
 
 
 @pytest.mark.guard
