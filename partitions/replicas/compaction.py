@@ -103,10 +103,10 @@ class CompactedPartition:
         self.ended_ms = 0
         """The wall-clock time at which the last compaction ended; 0 if none has since the broker
         started."""
-        self.completed_ms = replica.log.compacted.generation
+        self.completed_ms = _compacted_until_ms(replica)
         """An operator requests a compaction by setting `compaction.requested.ms` to a timestamp.
         This is the latest such timestamp whose request has been carried out. After a restart, it
-        begins as the time of the replica's last compaction."""
+        begins as the time up to which the replica is compacted."""
         self._wanted_ms = self.completed_ms
         self._wanted_end = 0
         self._is_rewritten = False
@@ -192,6 +192,18 @@ class CompactedPartition:
         self.found = self.replica.compactable(_ANY_TIME)
         if job.sources[-1].end >= self._wanted_end:
             self.completed_ms = self._wanted_ms
+
+
+def _compacted_until_ms(replica: PartitionReplica) -> int:
+    """Return the latest time for which a request to compact counts as carried out after a restart.
+
+    The time of the last job does not prove that, because the job may have ended before the last
+    segment (see `bounds`). So a request is carried out again if a record from before it is left.
+    """
+    last_job_ms, dirty_since_ms = replica.log.compacted.generation, replica.log.dirty_since_ms
+    if dirty_since_ms is None:
+        return last_job_ms
+    return max(0, min(last_job_ms, dirty_since_ms - 1))
 
 
 def is_wanted(found: Compactable, ratio: float, config: TopicConfig, now_ms: int) -> bool:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from partitions.records import Record, build_batch, iter_records, split_batches
 from partitions.replicas.compaction import CompactedPartition
 from partitions.replicas.replica import PartitionReplica
@@ -102,6 +104,26 @@ def test_a_compaction_can_be_requested() -> None:
         assert state_of(broker).completed_ms == int(now_ms)
         assert broker.broker.upkeep.compactions.statistics.runs == 1
     assert cluster.run(read(client)) == list(range(55, 60))
+
+
+@pytest.mark.soak
+def test_a_request_whose_first_job_ended_early_is_finished_after_a_restart(monkeypatch) -> None:
+    monkeypatch.setattr("partitions.storage.compaction.bounds.SEGMENTS_PER_JOB", 1)
+    cluster, client = started(2, min_cleanable_dirty_ratio="1")
+    cluster.run(write(client, 0, 30))
+    pass_time(cluster)
+    broker = cluster.brokers[1]
+    now_ms = broker.process.wall_ms()
+    succeed(cluster, TOPIC_RESOURCE, TOPIC, ("set", "compaction.requested.ms", str(now_ms)))
+    while not state_of(broker).ended_ms:
+        pass_time(cluster, 1)
+    assert state_of(broker).completed_ms < now_ms
+    cluster.run(broker.stop())
+    broker.start()
+    pass_time(cluster, 120)
+    state = state_of(broker)
+    assert state.completed_ms == now_ms
+    assert state.replica.log.compacted.end == 30
 
 
 def test_a_corrupt_segment_takes_one_replica_offline() -> None:
