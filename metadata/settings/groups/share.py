@@ -79,7 +79,8 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
     ConfigDef(
         "group.share.max.delivery.count.limit",
         int32(25, low=2, high=25),
-        "The largest value of `group.share.delivery.count.limit`, and of a group's override of it.",
+        "The largest value of a group's override of `group.share.delivery.count.limit`. The "
+        "broker's own setting may exceed neither this nor 10.",
         kafka_note="10 in Kafka.",
     ),
     ConfigDef(
