@@ -168,7 +168,7 @@ async def follow(
     A cycle begins three times per `lag_s`. So the backup stays within that lag as long as a cycle
     takes at most half of it.
     """
-    with running.client_of(long_running(backup.cluster)) as client:
+    with running.client_of(long_running(backup.cluster, may_end=True)) as client:
         await client.brokers()  # a wrong address or password is no outage to wait for
         writer = _Writer(backup, client)
         copier = writer.copier

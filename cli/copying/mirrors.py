@@ -78,7 +78,11 @@ async def follow(
 ) -> None:
     """Mirror until the process is stopped, or all topics are promoted."""
     assert pair.source is not None
-    pair = replace(pair, source=long_running(pair.source), target=long_running(pair.target))
+    pair = replace(
+        pair,
+        source=long_running(pair.source, may_end=True),
+        target=long_running(pair.target, may_end=True),
+    )
     with pair.clients() as (source, target):
         assert source is not None
         await source.brokers()  # a wrong address or password is no outage to wait for

@@ -24,6 +24,7 @@ from cli.exits import ExitCode
 from partitions.client import Address, Client, ClientError, TopicPartition, records, topics
 from partitions.client.security import Security
 from partitions.client.security.authentication import Bearer
+from partitions.client.security.refusals import SCRAM_PAUSE_MAX_S
 from partitions.client.sockets import Sockets, run
 from partitions.records import Record, build_batch, iter_records, split_batches
 from partitions.tools.admin.queues.lookup import find_queue
@@ -269,15 +270,16 @@ def change_passwords(site: Site, password: str, *, files_first: bool) -> None:
     def counts(text: str) -> dict[str, int]:
         return {user: site.said(user).count(text) for user in OWN}
 
-    told, failed = counts("this password is tried again"), counts("no recovery point")["backup"]
+    told, failed = counts("the login at"), counts("no recovery point")["backup"]
     refused = {user: site.refusals(user) for user in OWN}
+    began_s = time.monotonic()
     steps = [site.tell_brokers, site.tell_program]
     first, second = steps[::-1] if files_first else steps
     for user in OWN:
         first(user, password)
     site.until(
         "the refusals to be logged",
-        lambda: all(count > told[user] for user, count in counts("this password is").items()),
+        lambda: all(count > told[user] for user, count in counts("the login at").items()),
     )
     if not files_first:
         site.until("a failed cycle", lambda: counts("no recovery point")["backup"] > failed)
@@ -292,7 +294,9 @@ def change_passwords(site: Site, password: str, *, files_first: bool) -> None:
     # The mirror may have tried only one of its two brokers so far.
     for user in OWN:
         by_broker = site.refusals(user) - refused[user]
-        assert by_broker and max(by_broker.values()) <= 2, (user, by_broker)
+        # Without a previous password that works, each pause is twice as long as the last.
+        retries = 0 if files_first else 4 + (time.monotonic() - began_s) / SCRAM_PAUSE_MAX_S
+        assert by_broker and max(by_broker.values()) <= 2 + retries, (user, by_broker)
     for user in (*OWN, *CONSUMERS):
         second(user, password)
     site.tell_brokers("console", password)

@@ -65,6 +65,10 @@ def refused(reason: str) -> ClientError:
     return ClientError(reason, FailureStage.SETTINGS)
 
 
+class SecretRefused(ClientError):
+    """An identity provider has refused the client's credentials, and gives it no token."""
+
+
 def _rejected(authenticator: Authenticator) -> ClientError:
     if isinstance(authenticator, Bearer):
         authenticator.on_refusal()

@@ -18,7 +18,8 @@ from urllib import request
 from urllib.error import HTTPError
 from urllib.parse import urlencode
 
-from partitions.client.security.authentication import refused
+from partitions.client import FailureStage
+from partitions.client.security.authentication import SecretRefused, refused
 
 RESPONSE_BYTES_MAX: Final = 1 << 20
 KEPT_S: Final = 30.0
@@ -28,6 +29,8 @@ LIFETIME_USED: Final = 0.5
 PAUSE_S: Final = 1.0
 """A refused token is replaced, and a failed request is repeated, after this many seconds."""
 _BUSY: Final = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
+_WRONG_SECRET: Final = (HTTPStatus.BAD_REQUEST, HTTPStatus.UNAUTHORIZED)
+"""RFC 6749 allows both for `invalid_client`."""
 _TOKEN: Final = re.compile(r"[!-~]+")
 
 
@@ -108,10 +111,13 @@ class Provider:
 
     def _failure(self, error: Exception) -> Exception:
         reason, passes = f"no token from {self._url}: {error}", isinstance(error, OSError)
+        advised = f"{reason}; check sasl.oauthbearer.*"
         if isinstance(error, HTTPError):
             error.close()
+            if error.code in _WRONG_SECRET:
+                return SecretRefused(advised, FailureStage.SETTINGS)
             passes = error.code >= HTTPStatus.INTERNAL_SERVER_ERROR or error.code in _BUSY
-        return OSError(reason) if passes else refused(f"{reason}; check sasl.oauthbearer.*")
+        return OSError(reason) if passes else refused(advised)
 
     def _fetch(self) -> tuple[str, float | None]:
         """Return a new token, and its lifetime in seconds if the provider tells that."""

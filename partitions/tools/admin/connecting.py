@@ -122,12 +122,13 @@ def _parsed(target: Target) -> Security:
     return parse(dict(target.client_settings), target.timeout_s)
 
 
-def long_running(target: Target) -> Target:
+def long_running(target: Target, *, may_end: bool = False) -> Target:
     """Return a copy of `target` for a program that outlives its credentials. Raises Invalid if a
     setting is wrong.
 
     Each login uses the files that are on disk then. Once the program has worked, a refused login is
-    logged and retried.
+    logged and retried. With `may_end`, a refused password that no file can replace is a final
+    error instead, so that a supervisor starts the program with the new one.
     """
     if target.credential_files is None:
         return target
@@ -136,7 +137,11 @@ def long_running(target: Target) -> Target:
 
     given = dict(target.client_settings)
     renew = RenewedSecurity(given, target.credential_files, target.timeout_s).current
-    refusals = LoginRefusals(lambda text: note(f"quorate: {text}"))
+    refusals = LoginRefusals(
+        lambda text: note(f"quorate: {text}"),
+        is_password_fixed=target.credential_files.is_password_fixed,
+        may_end=may_end,
+    )
     return replace(target, shared_security=renew()._replace(renew=renew, refusals=refusals))
 
 

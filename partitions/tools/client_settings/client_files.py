@@ -18,7 +18,8 @@ from metadata.input import files
 from metadata.input.files import InvalidFile
 from metadata.input.properties import PROPERTIES_MAX, Property, parse_properties
 from partitions.tools.client_settings import java_clients, registries
-from partitions.tools.client_settings.providers import files_of, resolved
+from partitions.tools.client_settings.providers import files_of, resolved, uses_environment
+from partitions.tools.client_settings.renewal import PASSWORDS
 
 ADDRESSES: Final = "bootstrap.servers"
 _OF_JAVA: Final = (
@@ -53,6 +54,7 @@ application.
 With the application's values, a command would commit the application's offsets, fence its
 transactional producer, or never see the end of a partition.
 """
+_IN_JAAS: Final = re.compile(r"""\b(?:password|clientSecret)\s*=\s*("[^"]*"|'[^']*'|\S+)""")
 _NAMES_SHOWN: Final = 20
 _NAME_CHARACTERS_MAX: Final = 80
 
@@ -69,6 +71,7 @@ class ClientSettings(NamedTuple):
     files: tuple[str, ...] = ()
     """The paths of the files that were read for the settings."""
     read_again: Callable[[], ClientSettings] | None = None
+    is_password_from_environment: bool = False
 
     def warnings(self) -> list[str]:
         """Return a warning that names the ignored settings, or nothing if there are none."""
@@ -90,7 +93,23 @@ def read_client_file(path: Path) -> ClientSettings:
             beside = path.parent / value
             found.settings[name] = str(beside) if os.path.exists(beside) else value
     paths = (str(path), *files_of(given))
-    return found._replace(files=paths, read_again=partial(read_client_file, path))
+    return found._replace(
+        files=paths,
+        read_again=partial(read_client_file, path),
+        is_password_from_environment=uses_environment(given, _password_as_written(given)),
+    )
+
+
+def _password_as_written(given: Sequence[Property]) -> str:
+    """Return the password or the client secret, with its variables unresolved."""
+    text = ""
+    for name, value, _ in given:
+        if name in PASSWORDS:
+            text = value
+        elif name == java_clients.JAAS:
+            option = _IN_JAAS.search(value)
+            text = option[1] if option else value
+    return text
 
 
 def is_path(name: str) -> bool:

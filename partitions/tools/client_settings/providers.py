@@ -57,6 +57,14 @@ def files_of(given: Sequence[Property]) -> list[str]:
     return paths
 
 
+def uses_environment(given: Sequence[Property], text: str) -> bool:
+    """Return whether `resolved` takes a part of `text`, a value of `given`, from the
+    environment."""
+    values = {each.name: each.value for each in given}
+    kinds = [_kind(values, provider) for provider, _, _ in _VARIABLE.findall(text)]
+    return any(_KINDS.get(kind) is _from_environment for kind in kinds)
+
+
 def _kind(values: Mapping[str, str], provider: str) -> str:
     return values.get(f"{_PROVIDERS}.{provider}.class", "").rpartition(".")[2]
 

@@ -18,6 +18,11 @@ from partitions.tools.notices import note
 if TYPE_CHECKING:
     from partitions.tools.client_settings.client_files import ClientSettings
 
+PASSWORDS: Final = (
+    "sasl.password",
+    "sasl.oauthbearer.client.secret",
+    "sasl.oauthbearer.client.credentials.client.secret",
+)
 _RENEWED: Final = ("ssl.", "sasl.", "https.")
 _FIXED: Final = ("security.protocol", "sasl.mechanism")
 _TLS_FILES: Final = tuple(
@@ -69,6 +74,15 @@ class CredentialFiles:
                 found = self._current.settings | self._with_contents(settings, paths)
                 self._current = CurrentCredentials(found, self._current.edits + is_edited)
             return self._current
+
+    def is_password_fixed(self) -> bool:
+        """Return whether only a restart can change the password or the client secret, because it
+        came from an option, the environment or a pipe."""
+        for layer in reversed(self._layers):
+            if not layer.settings.keys().isdisjoint(PASSWORDS):
+                is_read_once = layer.read_again is None or any(map(_is_pipe, layer.files))
+                return is_read_once or layer.is_password_from_environment
+        return False
 
     def _with_contents(self, settings: dict[str, str], paths: list[str]) -> dict[str, str]:
         from partitions.tools.client_settings.key_stores import with_contents

@@ -14,6 +14,7 @@ from partitions.tools.client_settings import profiles
 from partitions.tools.destination import ClusterChoice, cluster_of
 
 SASL = "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.username=ann\nssl.ca.location=ca\n"
+MODULE = "a.PlainLoginModule required"
 AUTHORITY = trustme.CA()
 
 
@@ -54,6 +55,27 @@ def test_a_password_of_a_config_provider(kind, variable, line) -> None:
     security = from_file(f"{provider}sasl.password=${{f:{variable}}}\n")
     Path("p").write_text(f"{line}newer\n")
     assert security.current().authenticator.password == "newer"
+
+
+@pytest.mark.parametrize(
+    ("line", "typed", "is_fixed"),
+    [
+        ("sasl.password=p", "sasl.username", False),
+        ("sasl.password=p", "sasl.password", True),
+        ("sasl.password=${e:WORD}", "client.id", True),
+        ("sasl.oauthbearer.client.secret=${e:WORD}", "client.id", True),
+        ("sasl.jaas.config=${e:JAAS}", "client.id", True),
+        (f'sasl.jaas.config={MODULE} username="a" password="${{e:WORD}}";', "client.id", True),
+        (f'sasl.jaas.config={MODULE} username="${{e:WORD}}" password="p";', "client.id", False),
+    ],
+)
+def test_which_passwords_need_a_restart(monkeypatch, line, typed, is_fixed) -> None:
+    monkeypatch.setenv("WORD", "word")
+    monkeypatch.setenv("JAAS", f'{MODULE} username="a" password="p";')
+    provider = "config.providers=e\nconfig.providers.e.class=EnvVarConfigProvider\n"
+    Path("c").write_text(SASL + provider + line)
+    found = cluster_of(ClusterChoice(client_config=Path("c"), client_settings=[(typed, "x")]))
+    assert found.credential_files.is_password_fixed() == is_fixed
 
 
 def test_a_password_of_a_profile() -> None:
