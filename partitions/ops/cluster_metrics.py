@@ -195,7 +195,7 @@ FAULTS.counters(
 FAULTS.gauges(
     "quorate_coordinator_failed",
     PARTITION,
-    "1 for each partition of an internal topic that this broker leads, but whose coordinator has "
-    "failed. Its groups or transactions do not work until it has loaded again.",
+    "1 for each partition of an internal topic whose coordinator has failed on this "
+    "broker. Its groups or transactions do not work until it has loaded again.",
     _failed_coordinators,
 )

@@ -16,7 +16,7 @@ from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.coroutines import run_part
 from partitions.api.framework.gather import Gather
-from partitions.api.framework.listings import Rows, answer_listing, while_active
+from partitions.api.framework.listings import Rows, answer_listing, working
 from partitions.api.framework.request_slices import ITEM_COST, RequestSlices
 from partitions.coordinators.groups.classic.messages import ClassicGroupState
 from partitions.coordinators.groups.coordinator import GroupCoordinator
@@ -55,7 +55,7 @@ def _listed(
     types = {kind.lower() for kind in request.types_filter}
     everything = services.access.is_allowed(context, Operation.DESCRIBE, CLUSTER)
     allows = partial(services.access.is_allowed, context, Operation.DESCRIBE)
-    for coordinator in while_active(services.groups.all()):
+    for coordinator in working(services.groups):
         for group_id in sorted(coordinator.ids()):
             group = coordinator.find(group_id)
             if (

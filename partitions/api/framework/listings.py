@@ -8,14 +8,16 @@ first step to its last, in the state that the id had at one of these steps.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from itertools import islice
-from typing import TypeAlias, TypeVar, cast
+from typing import Protocol, TypeAlias, TypeVar, cast
 
 from partitions import wire
 from partitions.api.framework.context import Answer, EncodedBody, RequestContext
 from partitions.api.framework.response_queue import ResponseQueue, Steps, encode_body
 from partitions.api.framework.services import BaseServices
 from partitions.coordinators.runtime.coordinator import CoordinatorState, PartitionCoordinator
+from partitions.coordinators.runtime.coordinators import Coordinators
 from partitions.errors import ErrorCode, KafkaError
 from partitions.wire.varints import write_uvarint
 from raftlog.thresholds import threshold
@@ -30,6 +32,24 @@ R = TypeVar("R", bound=wire.Response)
 Rows: TypeAlias = Iterator[M | None]
 """The rows of a listing, with None for each id that was examined without giving a row, so that this
 work counts towards a step too. May raise KafkaError."""
+
+
+class _HasErrorCode(Protocol):
+    error_code: int
+
+
+class PartialListing(KafkaError):
+    """Raised after a listing's last row. The response has both the rows and the error."""
+
+
+def working(coordinators: Coordinators[C]) -> Iterator[C]:
+    """Yield the active coordinators like `while_active`, and then raise PartialListing if another
+    has failed. That may last long, and must not keep a backup from finding the other groups."""
+    by_state = coordinators.by_state()
+    if by_state[CoordinatorState.FAILED]:
+        yield from while_active(by_state[CoordinatorState.ACTIVE])
+        raise PartialListing(ErrorCode.COORDINATOR_NOT_AVAILABLE, "a coordinator has failed")
+    yield from while_active(coordinators.all())
 
 
 def while_active(coordinators: Iterable[C]) -> Iterator[C]:
@@ -56,9 +76,10 @@ def answer_listing(
     `respond` builds the response from the rows, which must be its last field. A long listing
     starts again when it is its turn, so that it holds no memory while it waits.
     """
-    first = list(islice(rows(), IDS_PER_STEP + 1))
-    if len(first) <= IDS_PER_STEP:
-        return respond([row for row in first if row is not None])
+    with suppress(PartialListing):  # The steps handle that.
+        first = list(islice(rows(), IDS_PER_STEP + 1))
+        if len(first) <= IDS_PER_STEP:
+            return respond([row for row in first if row is not None])
     question = context.api_version, services.access.authorizer.scope(context), repr(request)
     steps = _steps(context.api_version, respond([]), rows())
     # The session takes an encoded body wherever it takes a response.
@@ -67,8 +88,15 @@ def answer_listing(
 
 def _steps(version: int, empty: wire.Response, rows: Rows[M]) -> Steps:
     count, parts = 0, []
+
+    def all_rows() -> Rows[M]:
+        try:
+            yield from rows
+        except PartialListing as error:
+            cast(_HasErrorCode, empty).error_code = error.code.value
+
     try:
-        for some in slices(rows, IDS_PER_STEP):
+        for some in slices(all_rows(), IDS_PER_STEP):
             encoded = [wire.encode_data(row, version) for row in some if row is not None]
             count += len(encoded)
             parts.append(b"".join(encoded))

@@ -81,7 +81,7 @@ class DescribedGroup(NamedTuple):
 async def list_groups(client: Client) -> tuple[list[ListedGroupSummary], dict[int, ClientError]]:
     """Return all groups that the client may see, sorted by name, and the errors by broker id.
 
-    Each broker is asked once. The groups of a broker that fails are missing from the list. So are
+    Each broker is asked once. Groups of a broker that fails may be missing from the list. So are
     those without a coordinator, whose error has the key `coordinators.NO_LEADER`.
     """
     await client.brokers()  # An unreachable cluster is an error, and no partial list.
@@ -112,24 +112,24 @@ async def list_all_groups(
 async def groups_of_brokers(
     client: Client, addresses: Mapping[int, Address]
 ) -> tuple[list[ListedGroupSummary], dict[int, ClientError]]:
-    """Ask each broker once for its groups, and return them with the errors by broker id."""
+    """Ask each broker once for its groups, and return them with the errors by broker id.
 
-    async def ask(broker: Address) -> list[ListedGroupSummary]:
-        request = wire.list_groups.ListGroupsRequest()
-        response = await client.send(broker, request, version=range(4, 6))
-        if response.error_code:
-            raise ClientError.of(
-                response.error_code, "the broker's groups are not available", broker
-            )
-        return [_listed(each) for each in response.groups]
-
-    brokers = sorted(addresses.items())
+    With its error, a broker may still list the groups of its working coordinators.
+    """
+    request = wire.list_groups.ListGroupsRequest()
+    asked = {
+        node: client.send(address, request, version=range(4, 6))
+        for node, address in sorted(addresses.items())
+    }
     found, failures = dict[str, ListedGroupSummary](), {}
-    for node, listed in (await client.gather({n: ask(address) for n, address in brokers})).items():
-        if isinstance(listed, ClientError):
-            failures[node] = listed
-        else:
-            found |= {each.group: each for each in listed}
+    for node, response in (await client.gather(asked)).items():
+        if isinstance(response, ClientError):
+            failures[node] = response
+            continue
+        found |= {each.group_id: _listed(each) for each in response.groups}
+        if response.error_code:
+            text = "the broker's groups are not available"
+            failures[node] = ClientError.of(response.error_code, text, addresses[node])
     return sorted(found.values()), failures
 
 

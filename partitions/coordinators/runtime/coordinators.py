@@ -34,6 +34,9 @@ FORGET_FAILURES_US = 600_000_000
 """A failure counts as the first if there was none for this long."""
 NEW_TERM_US = 100_000
 """A new term begins this long after a failure, so that the successor has the appends in flight."""
+HANDOVER_US = 2_000_000
+"""A failed coordinator is still reported for this long after its term. By then another broker has
+a coordinator for the partition, or clients can see that it has no leader."""
 
 
 class _Failures(NamedTuple):
@@ -89,6 +92,8 @@ class Coordinators(Generic[C]):
         self._image = image
         self._expiry_interval_us = expiry_interval_us
         self._coordinators: dict[int, C] = {}
+        self._handing_over: dict[int, C] = {}
+        """The failed coordinators whose terms have just ended, by partition."""
         self._slices = TimeSlices(reactor)
         self._failures: dict[int, _Failures] = {}
         self.start_new_term: Callable[[int], None] = lambda group: None
@@ -119,8 +124,11 @@ class Coordinators(Generic[C]):
             if replica.is_leader and former.epoch == replica.leader_epoch:
                 return
             del self._coordinators[replica.partition]
+            if former.state is CoordinatorState.FAILED:
+                self._hand_over(former)
             former.close()
         if replica.is_leader:
+            self._handing_over.pop(replica.partition, None)
             coordinator = self._coordinators[replica.partition] = self._make(replica)
             coordinator.on_failed = partial(self._failed, replica)
             failures = self._failures.get(replica.partition)
@@ -128,6 +136,17 @@ class Coordinators(Generic[C]):
                 coordinator.load_at(failures.reload_us, failures.reason)
             else:
                 coordinator.guard.run(coordinator.load)
+
+    def _hand_over(self, failed: C) -> None:
+        """Keep reporting a failed coordinator after its term. Until the next leader is confirmed,
+        no broker has a coordinator for the partition, and all would look complete and healthy."""
+
+        def forget() -> None:
+            if self._handing_over.get(failed.partition) is failed:
+                del self._handing_over[failed.partition]
+
+        self._handing_over[failed.partition] = failed
+        self._reactor.call_at(self._reactor.now_us() + HANDOVER_US, forget)
 
     def _failed(self, replica: Replica) -> None:
         """Count a coordinator's failure, and get its partition a new term.
@@ -204,18 +223,19 @@ class Coordinators(Generic[C]):
     def all(self) -> list[C]:
         """Return all active coordinators on this broker. Raise KafkaError if any is still loading
         or has failed, because a listing would lack its part."""
-        coordinators = [c for _, c in sorted(self._coordinators.items())]
-        for coordinator in coordinators:
-            if coordinator.state in (CoordinatorState.LOADING, CoordinatorState.FAILED):
-                raise _not_ready(self.topic, coordinator)
-        return [c for c in coordinators if c.state is CoordinatorState.ACTIVE]
+        by_state = self.by_state()
+        if not_ready := by_state[CoordinatorState.FAILED] or by_state[CoordinatorState.LOADING]:
+            raise _not_ready(self.topic, not_ready[0])
+        return by_state[CoordinatorState.ACTIVE]
 
     @only_reads
     def by_state(self) -> dict[CoordinatorState, list[C]]:
-        """Return this broker's coordinators grouped by state, and sorted by partition."""
+        """Return this broker's coordinators grouped by state, and sorted by partition. FAILED
+        includes those that have failed in a term that has just ended."""
         found: dict[CoordinatorState, list[C]] = {state: [] for state in CoordinatorState}
-        for _, coordinator in sorted(self._coordinators.items()):
-            found[coordinator.state].append(coordinator)
+        for partition, coordinator in sorted((self._handing_over | self._coordinators).items()):
+            is_former = partition in self._handing_over
+            found[CoordinatorState.FAILED if is_former else coordinator.state].append(coordinator)
         return found
 
 

@@ -12,9 +12,11 @@ from partitions.coordinators.groups.classic.group import ClassicGroup
 from partitions.coordinators.groups.share import state_records
 from partitions.coordinators.groups.share.state_records import ShareKey
 from partitions.coordinators.runtime.coordinator import CoordinatorState
+from partitions.coordinators.runtime.coordinators import HANDOVER_US
 from partitions.coordinators.runtime.open_changes import OpenChanges
 from partitions.coordinators.transactions import records as transaction_records
-from partitions.errors import ErrorCode
+from partitions.errors import ErrorCode, KafkaError
+from partitions.ops.outages import of_failed_coordinators
 from raftlog.boundary import watching
 from tests.partitions.api import ordinary
 from tests.partitions.api.client import Client
@@ -57,6 +59,12 @@ def sent(services, version, body):
 def answer_of(client):
     ((_, answer),) = client.receive()
     return answer
+
+
+def listing_of(services):
+    client = sent(services, 4, wire.list_groups.ListGroupsRequest())
+    services.reactor.advance(100_000)
+    return answer_of(client)
 
 
 def error_of_commit(client):
@@ -108,8 +116,26 @@ def test_a_timer_fails_its_coordinator_alone_and_no_listing_hides_that():
         services.reactor.advance(2_000 * SESSION_MS)
     by_state = services.groups.by_state()
     assert len(by_state[CoordinatorState.FAILED]) == len(by_state[CoordinatorState.ACTIVE]) == 1
-    listed = answer_of(sent(services, 4, wire.list_groups.ListGroupsRequest()))
+    sent(services, 8, commit_request("c", (0, 5)))
+    go_on(services)
+    listed = listing_of(services)
     assert listed.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
+    assert [each.group_id for each in listed.groups] == ["c"]
+
+
+def test_a_failure_is_still_reported_between_two_terms():
+    services, replica = coordinating(group_record("g"))
+    with raising(ClassicGroup, "heartbeat"):
+        sent(services, 4, HEARTBEAT)
+    replica.is_leader = False
+    services.groups.leadership(replica)
+    assert listing_of(services).error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
+    (warning,) = of_failed_coordinators(1, [services.groups])
+    assert "an unexpected ZeroDivisionError" in warning.text
+    with pytest.raises(KafkaError):
+        services.groups.all()
+    services.reactor.advance(HANDOVER_US)
+    assert listing_of(services).error_code == ErrorCode.NONE
 
 
 def test_the_requests_of_a_transaction_are_answered_and_no_listing_hides_the_failure():
