@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Container, Coroutine, Iterable, Mapping, Sequence
 from contextlib import suppress
+from copy import copy
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final, TypeVar
@@ -97,6 +98,12 @@ class Client:
         The broker then times out first, and can report the reason.
         """
         return min(round(self.timeout_s * 2000 / 3), 2**31 - 1)
+
+    def retrying_briefly(self, limit_s: float) -> Client:
+        """Return a client that shares this one's connections, and retries for at most `limit_s`."""
+        brief = copy(self)
+        brief.retry = self.retry._replace(timeout_s=min(limit_s, self.retry.timeout_s))
+        return brief
 
     def close(self) -> None:
         """Close all connections. A later request opens a new one."""

@@ -30,6 +30,7 @@ from partitions.copy.model import (
     SourcePartition,
     SourceTopic,
     WantedRange,
+    missing_groups_fault,
     offsets_text,
 )
 from partitions.copy.pace import CopyPace
@@ -282,6 +283,9 @@ class Copier:
             if cause and cause.kind is not CopyFaultKind.PROMOTED and topic.id not in self.stopped:
                 self._report(topic, None, cause)
         unlisted = await self._report_unlisted(description)
+        if description.missing_groups is not None:
+            self._faults.append(missing_groups_fault(description.missing_groups))
+            self.progress.faults += 1
         topics = [t for t in description.topics if t.id not in self.stopped and t.id not in refused]
         tasks = {
             partition: task

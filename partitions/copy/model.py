@@ -11,6 +11,7 @@ from typing import Final, NamedTuple, Protocol, TypeVar
 from msgspec import Struct, field
 
 from metadata.settings.delays import DELAY_TARGET
+from partitions.internal_topics import CONSUMER_OFFSETS
 
 T = TypeVar("T")
 
@@ -286,6 +287,9 @@ class ClusterDescription(Struct, frozen=True, kw_only=True):
     `left_out` has these too, and also those that match an `--exclude`."""
     unreadable: list[str] = []
     """The names of the selected topics whose settings this user may not read."""
+    missing_groups: list[str] | None = None
+    """The groups whose coordinators did not answer, as far as their names are known, or None if all
+    coordinators did. A recovery point has `missing_groups_fault` instead."""
     registry: str = SCHEMAS
     """The name of the topic in which the cluster's schema registry stores its schemas. The cluster
     need not have that topic."""
@@ -426,6 +430,18 @@ class CopyFault(Struct, frozen=True, kw_only=True):
             CopyFaultKind.TOMBSTONES,
             CopyFaultKind.TRUNCATED,
         )
+
+
+def missing_groups_fault(names: Collection[str]) -> CopyFault:
+    """Return the fault for groups without a working coordinator. There may be more than `names`."""
+    text = (
+        "a coordinator has failed or does not answer, so the offsets of its groups are missing or "
+        "out of date"
+    )
+    if names:
+        text += f", including those of {', '.join(sorted(names))}"
+    kind = CopyFaultKind.UNAVAILABLE
+    return CopyFault(kind=kind, topic=CONSUMER_OFFSETS, partition=None, start=0, end=-1, text=text)
 
 
 def pages(items: Iterable[T], size: int = 200) -> list[list[T]]:

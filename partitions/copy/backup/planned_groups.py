@@ -17,6 +17,7 @@ from partitions.copy.model import (
     SourcePartition,
     SourceTopic,
 )
+from partitions.internal_topics import CONSUMER_OFFSETS
 
 
 def plan_groups(plan: RestorePlan, choice: RestoreSelection) -> list[CopiedGroup]:
@@ -34,6 +35,9 @@ def plan_groups(plan: RestorePlan, choice: RestoreSelection) -> list[CopiedGroup
         owned.setdefault(id(point), (point, set()))[1].add(topic_id)
     found: dict[str, CopiedGroup] = {}
     for point, ids in owned.values():
+        if choice.topics or point is not plan.point:  # Otherwise the plan names all omissions.
+            lacking = [str(fault) for fault in point.faults if fault.topic == CONSUMER_OFFSETS]
+            plan.findings += [difference(FindingKind.NOT_SAVED, what=text) for text in lacking]
         names = {plan.origins[topic_id].topic.name for topic_id in ids}
         for group in point.description.groups:
             own = [each for each in group.offsets if each.topic_id in ids]

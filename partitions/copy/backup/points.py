@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import zip_longest
 
 from msgspec.structs import replace
@@ -46,7 +46,9 @@ def make_point(
     groups = description.groups
     if before and hidden:
         positions = {**positions_of(before), **positions}
-        groups = _with_offsets(groups, before, hidden)
+        groups = _with_offsets(groups, before.description.groups, hidden)
+    if before and description.missing_groups is not None:
+        groups = _with_missing_groups(groups, description, before, last_points)
     topics = [
         _as_copied(topic, positions, earlier.get(topic.id), decided)
         for topic in (*description.topics, *hidden.values())
@@ -60,7 +62,9 @@ def make_point(
     }
     point = RecoveryPoint(
         version=layout.VERSION,
-        description=replace(description, topics=topics, groups=groups, users=[], unnamed=[]),
+        description=replace(
+            description, topics=topics, groups=groups, users=[], unnamed=[], missing_groups=None
+        ),
         copies=copies,
         faults=list(faults),
     )
@@ -187,13 +191,34 @@ def _unavailable(
                 yield index, partition, copy, span
 
 
-def _with_offsets(
-    groups: list[CopiedGroup], earlier: RecoveryPoint, topic_ids: Collection[str]
+def _with_missing_groups(
+    groups: list[CopiedGroup],
+    description: ClusterDescription,
+    before: RecoveryPoint,
+    last_points: Mapping[str, RecoveryPoint],
 ) -> list[CopiedGroup]:
-    """Return `groups`, extended by the offsets that an earlier recovery point has in these
-    topics."""
+    """Return `groups`, extended by the earlier offsets of those whose coordinators did not answer.
+
+    The source was asked for each group of `before`, but not for those of the `last_points`. So any
+    of the latter that it did not describe may be missing.
+    """
+    ids, missing = {topic.id for topic in description.topics}, set(description.missing_groups or ())
+    kept = [group for group in before.description.groups if group.name in missing]
+    groups = _with_offsets(groups, kept, ids)
+    described = {group.name for group in description.groups if group.offsets}
+    for key, point in last_points.items():
+        back = {each.id for each in before.deleted if each.last_point == key}
+        kept = [group for group in point.description.groups if group.name not in described]
+        groups = _with_offsets(groups, kept, back & ids)
+    return groups
+
+
+def _with_offsets(
+    groups: list[CopiedGroup], earlier: Iterable[CopiedGroup], topic_ids: Collection[str]
+) -> list[CopiedGroup]:
+    """Return `groups`, extended by the offsets that `earlier` groups have in these topics."""
     found = {group.name: group for group in groups}
-    for group in earlier.description.groups:
+    for group in earlier:
         if kept := [each for each in group.offsets if each.topic_id in topic_ids]:
             now = found.get(group.name, replace(group, offsets=[]))
             is_share = now.is_share if now.offsets else group.is_share

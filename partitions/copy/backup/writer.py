@@ -14,9 +14,10 @@ from partitions.copy.backup.cycles import Outdated
 from partitions.copy.backup.points import positions_of
 from partitions.copy.backup.repository import ObjectAccessDenied
 from partitions.copy.backup.target import BackupTarget
+from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.comparison import CopyComparison, compare
 from partitions.copy.copier import Copier, CopyCycle
-from partitions.copy.model import BackupDamaged, CopySource, CopyUnavailable, OffsetSpan
+from partitions.copy.model import BackupDamaged, CopyUnavailable, OffsetSpan
 from raftlog.backoff import Backoff
 
 PAUSES_S: Final = 1.0, 30.0
@@ -41,7 +42,7 @@ class BackupWriter(Copier):
 
     def __init__(
         self,
-        source: CopySource,
+        source: ClusterSource,
         target: BackupTarget,
         *,
         cluster_id: Callable[[], Awaitable[str]],
@@ -50,6 +51,7 @@ class BackupWriter(Copier):
     ) -> None:
         super().__init__(source, target, network=network, bytes_per_second=bytes_per_second)
         self.target = target
+        self._cluster = source
         self._cluster_id = cluster_id
         self._backoff = Backoff(*PAUSES_S)
         self._pause_s = 0.0
@@ -92,6 +94,8 @@ class BackupWriter(Copier):
 
     async def _attempt(self) -> CopyCycle:
         await self.target.cycles.announce(await self._cluster_id())
+        if point := self.target.cycles.point:
+            self._cluster.expect(point.description.groups)
         return await super()._cycle()
 
     def _may_finish(self) -> bool:

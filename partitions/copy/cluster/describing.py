@@ -17,6 +17,7 @@ from metadata.settings.kinds import CopyPolicy, kind_of
 from partitions import wire
 from partitions.client import (
     ANY,
+    Address,
     Client,
     ClientError,
     Destination,
@@ -47,6 +48,7 @@ from partitions.copy.model import (
     Quota,
     SourceTopic,
     TopicSelection,
+    missing_groups_fault,
     pages,
 )
 from partitions.errors import ErrorCode
@@ -67,6 +69,9 @@ HIDDEN_TOPICS: Final = (
 )
 """NO_ACLS, HIDDEN_GROUPS and HIDDEN_TOPICS warn that the user's permissions may keep parts of the
 source from being copied. They appear in `ClusterDescription.omitted`."""
+BRIEF_RETRY_S: Final = 0.25
+"""Once a coordinator has not answered within the timeout, requests about groups are only retried
+for this long. Otherwise each of them would hold back the records for a whole timeout."""
 _ANY_NAME: Final = "quorate-copy-any-name"
 """No ACL is expected to name this topic or group, so a request for it shows what the user may do by
 default."""
@@ -94,16 +99,19 @@ async def describe_cluster(
     with_users: bool,
     finder: RegistryFinder | None = None,
     known: Iterable[CopiedGroup] = (),
+    waits_for_groups: bool = True,
 ) -> ClusterDescription:
     """Describe the cluster's current state, with the topics that `wanted` selects.
 
     A caller that describes repeatedly should reuse one `finder`, and pass the groups of the last
-    description as `known`.
+    description as `known`. If that had missing groups, it need not wait for them again.
     """
     # The order matters: group offsets and delay states, then the partitions' end offsets, and the
     # end of the schemas last. Each then only refers to data that lies within the ends which are
     # read after it.
-    before, positions, denied = await group_positions(client, known)
+    before, positions, denied, missing = await group_positions(
+        client, known, waits=waits_for_groups
+    )
     registry = await (finder or RegistryFinder(client)).name(before)
 
     def is_chosen(name: str) -> bool:
@@ -137,6 +145,7 @@ async def describe_cluster(
         denied=denied,
         left_out=list(_topics_of(after, lambda name: not is_chosen(name))),
         unreadable=[name for name in listed if name not in entries],
+        missing_groups=missing,
         registry=registry,
     )
     found = await with_entries(client, found, with_users=with_users)
@@ -188,6 +197,8 @@ async def _with_doubts(
     is_restricted = NO_ACLS in found.omitted
     if is_restricted or await _hide_topics(client, found.acls, wanted):
         found = replace(found, omitted=[HIDDEN_TOPICS, *found.omitted])
+    if found.missing_groups is not None:  # The request below might wait for their coordinator.
+        return found
     if is_restricted and await _optional(progress.positions(client, _ANY_NAME), "", []) is None:
         denied = found.denied if sees_groups else [*found.denied, HIDDEN_GROUPS]
         found = replace(found, omitted=[*found.omitted, HIDDEN_GROUPS], denied=denied)
@@ -408,19 +419,69 @@ class GroupPositions(NamedTuple):
     """The cluster's metadata as it was just before the groups' offsets were read."""
     positions: _Positions
     denied: list[str]
-    """A message for each group whose offsets this user may not read."""
+    """A message for each group whose offsets this user may not read, and one about `missing`."""
+    missing: list[str] | None
+    """See `ClusterDescription.missing_groups`."""
+
+    def complete(self) -> _Positions:
+        """Return the positions, or raise a retriable ClientError if a coordinator's are missing."""
+        if self.missing is not None:
+            text = missing_groups_fault(self.missing).text
+            raise ClientError.of(ErrorCode.COORDINATOR_NOT_AVAILABLE, text)
+        return self.positions
 
 
 async def group_positions(
-    client: Client, known: Iterable[CopiedGroup] = (), stable_in: Sequence[TopicPartition] = ()
+    client: Client,
+    known: Iterable[CopiedGroup] = (),
+    stable_in: Sequence[TopicPartition] = (),
+    *,
+    waits: bool = True,
 ) -> GroupPositions:
-    """Read the offsets of all groups, as `positions_by_name` does.
+    """Read the offsets of all groups whose coordinators answer, as `positions_by_name` does. With
+    `waits`, the coordinators have the client's timeout for that.
 
     The `known` groups are requested even if they are not listed, because Kafka lists only some
     groups while its coordinators start, and reports no error.
     """
+    brief = client.retrying_briefly(BRIEF_RETRY_S)
+    try:
+        before, listed = await (client if waits else brief).retrying(partial(_all_groups, client))
+        is_complete = True
+    except ClientError as error:
+        if not error.retriable:
+            raise
+        before = await latest_metadata(client)
+        addresses = {each.node_id: Address(each.host, each.port) for each in before.brokers}
+        listed, _ = await descriptions.groups_of_brokers(client, addresses)
+        is_complete = False
     kinds = {group.name: group.is_share for group in known if group.offsets}
-    return await client.retrying(lambda: _group_positions(client, kinds, stable_in))
+    kinds |= {each.group: each.type == descriptions.GroupProtocol.SHARE for each in listed}
+    found: _Positions = {}
+    denied: list[str] = []
+    missing: list[str] = []
+    for some in pages(kinds.items()):
+        asking = client if waits and is_complete else brief
+        works = {
+            key: _optional(
+                positions_by_name(asking, *key, stable_in),
+                f"this user may not read the group {key[0]}: it needs DESCRIBE on it",
+                denied,
+            )
+            for key in some
+        }
+        for key, own in (await client.gather(works)).items():
+            if isinstance(own, ClientError):
+                if not own.retriable:
+                    raise own
+                missing.append(key[0])
+                is_complete = False
+            elif own:
+                found[key] = own
+    if is_complete:
+        return GroupPositions(before, found, sorted(denied), None)
+    denied.append(str(missing_groups_fault(missing)))
+    return GroupPositions(before, found, sorted(denied), sorted(missing))
 
 
 async def positions_by_name(
@@ -466,10 +527,10 @@ async def _start_offsets(
     }
 
 
-async def _group_positions(
-    client: Client, known: Mapping[str, bool], stable_in: Sequence[TopicPartition]
-) -> GroupPositions:
-    """Make one attempt to read all groups' offsets.
+async def _all_groups(
+    client: Client,
+) -> tuple[wire.metadata.MetadataResponse, list[descriptions.ListedGroupSummary]]:
+    """Make one attempt to list all groups, and return them after the metadata from before.
 
     A broker does not list the groups of a coordinator that is moving to it. So this raises a
     retriable error unless all coordinators stayed in place during the listing.
@@ -479,31 +540,14 @@ async def _group_positions(
     coordinators = _coordinators(before)
     live = {broker.node_id for broker in before.brokers}
     is_settled = coordinators == _coordinators(await latest_metadata(client))
-    if not is_settled or any(node not in live for node, _ in coordinators):
+    if not is_settled or any(node not in live for node, _, _ in coordinators):
         raise ClientError.of(ErrorCode.COORDINATOR_NOT_AVAILABLE, "some groups have no coordinator")
-
-    kinds = {
-        **known,
-        **{each.group: each.type == descriptions.GroupProtocol.SHARE for each in listed},
-    }
-    found: _Positions = {}
-    denied: list[str] = []
-    for some in pages(kinds.items()):
-        works = {
-            key: _optional(
-                positions_by_name(client, *key, stable_in),
-                f"this user may not read the group {key[0]}: it needs DESCRIBE on it",
-                denied,
-            )
-            for key in some
-        }
-        found |= {key: own for key, own in results(await client.gather(works)).items() if own}
-    return GroupPositions(before, found, sorted(denied))
+    return before, listed
 
 
-def _coordinators(metadata: wire.metadata.MetadataResponse) -> list[tuple[int, int]]:
+def _coordinators(metadata: wire.metadata.MetadataResponse) -> list[tuple[int, int, int]]:
     return sorted(
-        (part.leader_id, part.partition_index)
+        (part.leader_id, part.partition_index, part.leader_epoch)
         for topic in metadata.topics
         if topic.name == CONSUMER_OFFSETS
         for part in topic.partitions

@@ -8,7 +8,7 @@ the leader epochs.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import partial
 from typing import Final
 
@@ -83,13 +83,19 @@ class ClusterSource:
         self._wanted = wanted
         self._users = users
         self._topics: dict[str, SourceTopic] = {}
-        self._groups: list[CopiedGroup] = []
+        self._groups: dict[str, CopiedGroup] = {}
+        self._lacks_groups = False
         self._finder = RegistryFinder(client)
         self._sees_all_groups = False
         self._checked: dict[SourcePartition, tuple[ClientConnection, int, int]] = {}
         """Remembers for which partitions the source was verified to still have the copied records.
         The result only holds for one connection to the leader, so each entry has that connection,
         the copy's generation (number) and its end offset."""
+
+    def expect(self, groups: Iterable[CopiedGroup]) -> None:
+        """Ask for these groups by name in the next description, so that they only count as deleted
+        if their coordinators say so."""
+        self._groups |= {group.name: group for group in groups if group.offsets}
 
     async def describe(self) -> ClusterDescription:
         """Describe the cluster's current topics, groups, settings, ACLs, quotas and users."""
@@ -98,9 +104,13 @@ class ClusterSource:
             self._wanted,
             with_users=self._users,
             finder=self._finder,
-            known=self._groups,
+            known=self._groups.values(),
+            waits_for_groups=not self._lacks_groups,
         )
-        self._groups = found.groups
+        missing = set(found.missing_groups or ())
+        self._groups = {name: group for name, group in self._groups.items() if name in missing}
+        self.expect(found.groups)
+        self._lacks_groups = found.missing_groups is not None
         self._sees_all_groups = HIDDEN_GROUPS not in found.omitted
         self._topics = {topic.id: topic for topic in found.topics}
         self._checked = {p: c for p, c in self._checked.items() if p.topic_id in self._topics}
@@ -180,10 +190,10 @@ class ClusterSource:
             for topic_partition, cause in read.items()
             if isinstance(cause, CopyFaultCause) and cause.kind is CopyFaultKind.OVERTAKEN
         }
-        if not overtaken or not self._sees_all_groups:
+        if not overtaken or not self._sees_all_groups or self._lacks_groups:
             return {}
         stable_in = [self._partition(each) for each in overtaken]
-        groups, found = await group_positions(self._client, self._groups, stable_in), {}
+        groups, found = await group_positions(self._client, self._groups.values(), stable_in), {}
         for topic_partition, (_, start, end, _) in overtaken.items():
             partition = self._partition(topic_partition)
             readers = {

@@ -432,6 +432,8 @@ class MirrorTarget(ClusterTarget):
             await super().finish(source, positions, faults)
             await self._groups.remove_deleted(source, self._topics)
             await self._record_times(positions)
+            if self._groups.failure is not None:
+                raise self._groups.failure
 
     async def stop(self, source: ClusterDescription, topic_id: str, fault: CopyFault) -> None:
         """Stop mirroring a topic permanently, by storing the fault's message in the setting

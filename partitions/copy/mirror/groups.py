@@ -36,6 +36,11 @@ from partitions.wire import ApiKey
 
 _NOT_THE_MIRRORS: Final = (*HAS_MEMBERS, ErrorCode.GROUP_AUTHORIZATION_FAILED)
 _IN_USE: Final = (*HAS_MEMBERS, ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC)
+_NO_COORDINATOR: Final = (
+    ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
+    ErrorCode.NOT_COORDINATOR,
+)
 
 
 def _key(group: CopiedGroup, committed: CopiedOffset) -> str:
@@ -63,6 +68,26 @@ class GroupFollower(GroupWriter):
         super().__init__(client, state)
         self._source = source
         self._journal = journal
+        self._patient = client
+        self.failure: ClientError | None = None
+        """Why the last `write` has left out groups whose coordinators do not work."""
+
+    async def write(self, groups: list[tuple[CopiedGroup, Offsets]]) -> None:
+        """Commit the offsets of all groups whose coordinators work, and set `failure` if there are
+        others. Only the first of those is waited for, until all work again."""
+        self.failure = None
+        await super().write(groups)
+        if self.failure is None:
+            self._client = self._patient
+
+    async def _write(self, group: CopiedGroup, wanted: Offsets) -> None:
+        try:
+            await super()._write(group, wanted)
+        except ClientError as error:
+            if error.code not in _NO_COORDINATOR:
+                raise
+            self.failure = error
+            self._client = self._patient.retrying_briefly(describing.BRIEF_RETRY_S)
 
     def _recorded(self, group: CopiedGroup, committed: CopiedOffset) -> list[str]:
         return self._journal.section(OFFSETS).get(_key(group, committed), [])
@@ -135,8 +160,11 @@ class GroupFollower(GroupWriter):
         """Delete the mirrored offsets that the source no longer has in `topics`, which are keyed by
         id.
 
-        Offsets that a group has committed in the target itself stay.
+        Offsets that a group has committed in the target itself stay. So do all, until every
+        coordinator of the source answers.
         """
+        if source.missing_groups is not None:
+            return
         live = {_key(group, each) for group in source.groups for each in group.offsets}
         missing: dict[str, dict[TopicPartition, str]] = {}
         for key in self._journal.section(OFFSETS):
@@ -212,7 +240,9 @@ def surplus(
     source: ClusterDescription, copy: ClusterDescription, journal: MirrorJournal
 ) -> Iterator[ComparisonFinding]:
     """Yield a finding for each group offset that a mirrored topic has in the target, but not in the
-    source."""
+    source. That cannot be told while groups are missing there."""
+    if source.missing_groups is not None:
+        return
     by_name = {topic.name: topic for topic in source.topics}
     topics = {each.id: by_name[each.name] for each in copy.topics if each.name in by_name}
     live = {_key(group, each) for group in source.groups for each in group.offsets}
@@ -259,7 +289,7 @@ async def renew(client: Client, topics: Collection[str]) -> None:
         present = await positions_of(client, group)
         await commit(client, group, {p: at for p, at in present.items() if p.topic in topics})
 
-    positions = (await describing.group_positions(client)).positions
+    positions = (await describing.group_positions(client)).complete()
     for some in pages([name for name, is_share in positions if not is_share]):
         for result in (
             await client.gather({name: of_group(CopiedGroup(name)) for name in some})

@@ -64,7 +64,7 @@ async def in_use(
     if not promoted or subject is CopySubject.SETTING:
         return InUse(promoted.values(), has_open_topics=has_any)
     if subject is CopySubject.GROUP_SETTING:
-        positions = (await describing.group_positions(target)).positions
+        positions = (await describing.group_positions(target)).complete()
         groups = {name: [each.topic for each in own] for (name, _), own in positions.items()}
         return InUse(promoted.values(), groups=groups)
     return InUse(promoted.values(), acls=await describing.acls_if_readable(target))

@@ -233,7 +233,7 @@ class Promotion:
         """Return a reason to postpone the promotion for each consumer or share group that still has
         members in the source cluster, because they may have read more than they committed."""
         listed, failures = await descriptions.list_groups(source)
-        if failures:
+        if failures and there.missing_groups is None:  # Missing groups are an obstacle already.
             raise next(iter(failures.values()))
         active = {each.group for each in listed if each.state.lower() not in _WITHOUT_MEMBERS}
         reading = [group.name for group in there.groups if group.offsets and group.name in active]

@@ -133,6 +133,9 @@ class Process:
     async def store(self):
         return StoreBackup(b"%d" % (self.world.step // 700), has_failed=self.random.random() < 0.3)
 
+    def expect(self, groups):
+        assert not groups
+
     async def describe(self):
         topics = [
             SourceTopic(

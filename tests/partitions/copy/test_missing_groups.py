@@ -1,0 +1,147 @@
+"""A failed coordinator costs a backup or a mirror only its own groups."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+
+import pytest
+
+from partitions.client import ClientError, TopicPartition, offsets
+from partitions.client.groups import descriptions
+from partitions.coordinators.groups.coordinator import GroupCoordinator
+from partitions.coordinators.runtime import coordinators
+from partitions.coordinators.runtime.state import BadRecord
+from partitions.copy.backup import points
+from partitions.copy.cluster import describing
+from partitions.copy.cluster.source import ClusterSource
+from partitions.copy.findings import FindingKind
+from partitions.copy.model import missing_groups_fault
+from partitions.internal_topics import CONSUMER_OFFSETS
+from tests.partitions.copy.kit import SECOND_US, committed, mutate, pause, values
+from tests.partitions.copy.test_mirror import PLACE, Pair
+
+FAULT = missing_groups_fault(["g"])
+UNNAMED = missing_groups_fault([])
+
+
+def two_coordinators():
+    """Partition 1 coordinates `g`, and partition 0 coordinates `b` and `d`. Only `g` exists."""
+    return Pair({"offsets.topic.num.partitions": "2"})
+
+
+@contextmanager
+def failing(pair, cluster):
+    """The coordinator of `g` cannot read its log."""
+    (replica,) = cluster.replicas(CONSUMER_OFFSETS, 1).values()
+    restore = GroupCoordinator._restore_all
+
+    def cannot_read(coordinator):
+        if coordinator._replica is replica:
+            raise BadRecord("a record of a later release")
+        yield from restore(coordinator)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(coordinators, "RELOAD_MAX_US", 4 * SECOND_US)
+        patch.setattr(GroupCoordinator, "_restore_all", cannot_read)
+        replica.group_handle.renew_term(cluster.reactor.now_us())
+        pair.run(pause(pair.old, 1))
+        yield
+        replica = None
+        pair.run(pause(pair.old, 5))
+
+
+def saved_offsets(pair):
+    repository = pair.process().repository
+    point = pair.run(repository.point(pair.run(repository.newest_points(1))[-1]))
+    return {
+        group.name: [each.offset for each in group.offsets] for group in point.description.groups
+    }
+
+
+def not_saved(restore):
+    findings = restore.plan.findings
+    return [
+        f.facts["what"] for f in findings if f.kind is FindingKind.NOT_SAVED and f.is_difference
+    ]
+
+
+def test_a_backup_keeps_the_earlier_offsets_and_saves_the_rest():
+    pair = two_coordinators()
+    pair.run(offsets.commit(pair.old, "d", {PLACE: 1}))
+    pair.run(pair.backup())
+    pair.commit(3)
+    pair.run(pair.write("t", b"e"))
+    pair.run(offsets.commit(pair.old, "b", {PLACE: 4}))
+    pair.run(descriptions.delete(pair.old, ["d"]))
+    with failing(pair, pair.source):
+        for is_full in (False, True):
+            assert pair.run(pair.backup(is_full=is_full)).faults == [FAULT]
+            assert saved_offsets(pair) == {"b": [4], "g": [2]}
+    for name, choice in ("t", {}), ("again", {"topics": {"t": "again"}}):
+        target = pair.source.neighbour(
+            [21 + len(choice)], {"offsets.topic.replication.factor": "1"}
+        )
+        target.start()
+        pair.run(target.all_alive())
+        assert {*not_saved(pair.run(pair.restore(into=target, **choice)))} == {str(FAULT)}
+        assert pair.run(values(target.client(), name))[-1] == b"e"
+        assert pair.run(committed(target.client(), "g")) == {TopicPartition(name, 0): 2}
+    assert pair.run(pair.backup()).faults == []
+    assert saved_offsets(pair) == {"b": [4], "g": [3]}
+
+
+def test_a_topic_that_is_backed_up_again_gets_its_earlier_offsets():
+    pair = two_coordinators()
+    pair.run(pair.backup())
+    pair.run(pair.backup(excluded=["t"]))
+    with failing(pair, pair.source):
+        assert pair.run(pair.backup()).faults == [UNNAMED]
+    assert saved_offsets(pair) == {"g": [2]}
+
+
+def test_a_mirror_goes_on_and_is_only_promoted_by_force():
+    pair = two_coordinators()
+    pair.commit(3)
+    pair.run(pair.write("t", b"e"))
+    pair.run(offsets.commit(pair.old, "b", {PLACE: 4}))
+    current_ms = pair.mirror.progress.current_ms
+    with failing(pair, pair.source):
+        assert pair.run(pair.mirror.cycle()).faults == [FAULT]
+        began_ms = pair.now_ms()
+        assert pair.run(pair.mirror.cycle()).faults == [FAULT]
+        assert pair.now_ms() - began_ms < 2000, "simulated time: it waits only once"
+        assert pair.mirror.progress.current_ms == current_ms
+        assert pair.run(pair.new_mirror().cycle()).faults == [UNNAMED]
+        assert pair.run(values(pair.new, "t"))[-1] == b"e"
+        assert [pair.run(committed(pair.new, group))[PLACE] for group in "bg"] == [4, 2]
+        assert pair.promote().obstacles == [str(UNNAMED)] and not pair.is_open()
+        assert pair.promote(force=True).obstacles == [str(UNNAMED)] and pair.is_open()
+
+
+def test_a_failed_coordinator_of_the_target_holds_back_no_other_group(monkeypatch):
+    pair = two_coordinators()
+    monkeypatch.setattr("partitions.copy.cluster.groups.pages", lambda all: [[x] for x in all])
+    pair.commit(3)
+    pair.run(offsets.commit(pair.old, "h", {PLACE: 4}))
+    with failing(pair, pair.target):
+        with pytest.raises(ClientError):
+            pair.run(pair.mirror.cycle())
+        assert pair.run(committed(pair.new, "h")) == {PLACE: 4}
+    assert pair.run(pair.mirror.cycle()).faults == []
+    assert pair.run(committed(pair.new, "g")) == {PLACE: 3}
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize(
+    "function, right, wrong, test",
+    [
+        (points._with_missing_groups, "in missing]", "in ()]", "test_a_backup"),
+        (ClusterSource.describe, "if name in missing", "if False", "test_a_mirror"),
+        (describing.group_positions, "if is_complete:", "if not missing:", "test_a_topic"),
+    ],
+)
+def test_mutant_is_caught(function, right, wrong, test, monkeypatch):
+    (run,) = [each for name, each in globals().items() if name.startswith(test)]
+    mutate(monkeypatch, function, right, wrong)
+    with pytest.raises(AssertionError):
+        run()
