@@ -19,7 +19,9 @@ Rules:
 Modules:
 
 - The core is `client`, `routing`, `retry` and `errors`. Start reading there.
-- Connections are in `network`, `dialing`, `socket_base`, `sockets`, `trio_sockets` and `security`.
+- Connections are in `network`, `pipeline`, `dialing`, `socket_base`, `sockets`, `trio_sockets` and
+  `security`.
+- `batches` sends many entries in few requests.
 - Operations are in `acls`, `cluster`, `compaction`, `configs`, `delays`, `groups`, `imports`,
   `offsets`, `pending_operations`, `records`, `tiering`, `topics`, `transactions` and `users`.
 - `coordinators` tells whether a list of groups or transactional ids can be complete, and

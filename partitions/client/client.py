@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Awaitable, Callable, Container, Coroutine, Iterable, Mapping, Sequence
 from contextlib import suppress
 from copy import copy
@@ -15,7 +16,8 @@ from typing import Any, Final, TypeVar
 from partitions import wire
 from partitions.client.errors import UNDECIDED, ClientError, FailureStage, message_of
 from partitions.client.network import ClientConnection, Network
-from partitions.client.retry import READS, RetryPolicy
+from partitions.client.pipeline import IN_FLIGHT_MAX, NotSent
+from partitions.client.retry import READS, RetryPolicy, may_overlap
 from partitions.client.routing import (
     ANY,
     CONTROLLER,
@@ -126,12 +128,15 @@ class Client:
         """Send a request with retries, and return the response.
 
         The first error code in the response that is not in `accept` is raised as ClientError. Set
-        `idempotent` if it does no harm when the request takes effect twice. `wait_s` is how long
-        the broker may delay its response, in addition to the timeout.
+        `idempotent` if it does no harm when the request takes effect twice. Like a read, it may
+        then overlap with others. `wait_s` is how long the broker may delay its response, in
+        addition to the timeout.
         """
 
         async def attempt() -> R:
-            address, response = await self._send(to, request, version, timeout_s, wait_s)
+            address, response = await self._send(
+                to, request, version, timeout_s, wait_s, idempotent
+            )
             for code in wire.error_finder(request.API_KEY)(response):
                 if code not in accept or (accept is ALL_ERRORS and code in self.retry.codes):
                     message = message_of(response, code)
@@ -148,11 +153,12 @@ class Client:
         request: wire.Request[R],
         *,
         version: Version = None,
+        idempotent: bool = False,
         wait_s: float = 0,
         timeout_s: float | None = None,
     ) -> R:
         """Send a request once, without retries. The response may contain error codes."""
-        return (await self._send(to, request, version, timeout_s, wait_s))[1]
+        return (await self._send(to, request, version, timeout_s, wait_s, idempotent))[1]
 
     async def retrying(self, attempt: Callable[[], Awaitable[T]], *, idempotent: bool = False) -> T:
         """Call `attempt` until it succeeds or the retry policy gives up, and then raise its last
@@ -189,13 +195,17 @@ class Client:
         version: Version,
         timeout_s: float | None,
         wait_s: float,
+        idempotent: bool,
     ) -> tuple[Address, R]:
         """Send a request once, and return the broker's address and its response.
 
         If a failure suggests that `to`, such as a partition's leader, is now another broker, the
         cached broker is dropped.
         """
-        exchange = partial(self._exchange, request, version, timeout_s or self.timeout_s, wait_s)
+        alone = not may_overlap(request, idempotent=idempotent, wait_s=wait_s)
+        exchange = partial(
+            self._exchange, request, version, timeout_s or self.timeout_s, wait_s, alone=alone
+        )
         if addresses := self._any_brokers(to):
             address, response = await self._with_any(addresses, exchange)
         else:
@@ -229,7 +239,7 @@ class Client:
                 if error.failure is FailureStage.ERROR_CODE:
                     raise
                 causes.append(error)
-                self.routes.rotate()
+                self.routes.rotate_past(address)
                 if error.unknown:
                     break
         raise ClientError.of_all(causes)
@@ -249,16 +259,19 @@ class Client:
         timeout_s: float,
         wait_s: float,
         address: Address,
+        *,
+        alone: bool = False,
     ) -> R:
         key = request.API_KEY
         chosen = await self._version(address, key, version, timeout_s)
         connection = await self._connect(address, timeout_s)
         try:
-            return await connection.request(request, chosen, timeout_s + wait_s)
-        except _BROKEN as cause:
+            return await connection.request(request, chosen, timeout_s + wait_s, alone)
+        except _BROKEN as broken:
             connection.close()
+            cause = broken.cause if isinstance(broken, NotSent) else broken
             error = ClientError.broken(cause, FailureStage.NO_RESPONSE, address, timeout_s + wait_s)
-            error.unknown = error.failure is FailureStage.NO_RESPONSE and key not in READS
+            error.unknown = key not in READS and not isinstance(broken, NotSent)
             raise error from cause
 
     async def connect(self, to: Destination) -> ClientConnection:
@@ -340,14 +353,34 @@ class Client:
             own |= _ranges(await self._exchange(request, _NAMED_VERSION, timeout_s, 0, address))
         return own
 
-    # --- several brokers at once
+    # --- several requests at once
 
-    async def gather(self, works: Mapping[K, Coroutine[Any, Any, T]]) -> dict[K, T | ClientError]:
+    async def gather(
+        self, works: Mapping[K, Coroutine[Any, Any, T]], *, at_once: int = IN_FLIGHT_MAX
+    ) -> dict[K, T | ClientError]:
         """Run coroutines concurrently, and return the result or the ClientError of each under its
-        key."""
-        caught = [_caught(work) for work in works.values()]
-        done = [await caught[0]] if len(caught) == 1 else await self.network.gather(caught)
-        return dict(zip(works, done, strict=True))
+        key. At most `at_once` run at a time."""
+        waiting, done = deque(works.items()), dict[K, T | ClientError]()
+
+        async def serve(key: K, work: Coroutine[Any, Any, T]) -> None:
+            while True:
+                done[key] = await _caught(work)
+                try:
+                    key, work = waiting.popleft()
+                except IndexError:
+                    return
+
+        servers = [serve(*waiting.popleft()) for _ in range(min(at_once, len(works)))]
+        try:
+            if len(servers) == 1:
+                await servers[0]
+            else:
+                await self.network.gather(servers)
+        finally:
+            with suppress(IndexError):  # after a cancellation, some have not begun
+                while True:
+                    waiting.popleft()[1].close()
+        return {key: done[key] for key in works}
 
     async def per_leader(
         self, partitions: Iterable[TopicPartition], work: Batched[TopicPartition, T]

@@ -26,9 +26,14 @@ class ClientConnection(Protocol):
     async def open(self, timeout_s: float) -> None:
         """Connect, set up TLS and authenticate, unless the connection is open already."""
 
-    def request(self, request: wire.Request[R], version: int, timeout_s: float) -> Awaitable[R]:
-        """Send a request in this API version, and wait up to `timeout_s` for the response. Error
-        codes in the response are not raised, but left for the caller to check."""
+    def request(
+        self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False
+    ) -> Awaitable[R]:
+        """Send a request in this API version, and return the response, with its error codes.
+
+        With `alone`, no other request is in flight at the same time. `timeout_s` begins when the
+        earlier requests are answered. `partitions.client.pipeline` has all rules.
+        """
 
     def close(self) -> None:
         """Close the connection at once. The broker may still execute requests that were sent."""

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
+from partitions import wire
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
 
@@ -39,6 +40,22 @@ READS: Final = frozenset(
     ]
 )
 """APIs that change nothing, so that a failed request never has an unknown outcome."""
+_WAITING: Final = frozenset([ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP, ApiKey.SHARE_FETCH])
+
+
+def may_overlap(request: wire.Request[Any], *, idempotent: bool, wait_s: float) -> bool:
+    """Return whether a request may be in flight together with others of its connection.
+
+    It must be safe to repeat, because a broken connection leaves the outcomes of all unknown. It
+    must not be a long poll, because the requests behind one cannot be withdrawn, and may reach the
+    broker after the end of their SASL session.
+    """
+    key = request.API_KEY
+    if wait_s > 0 or key in _WAITING:
+        return False
+    if key is ApiKey.FETCH and getattr(request, "max_wait", 0) > 0:
+        return False
+    return idempotent or key in READS
 
 
 class RetryPolicy(NamedTuple):

@@ -108,6 +108,12 @@ class RoutingTable:
         the broker that was first so far is down, or may be cut off from the cluster."""
         self._turn += 1
 
+    def rotate_past(self, address: Address) -> None:
+        """Rotate if this broker is still the first, so that the requests which fail together do not
+        rotate all the way back to it."""
+        if self.in_turn()[0] == address:
+            self.rotate()
+
     def learn(self, metadata: wire.metadata.MetadataResponse) -> None:
         """Remember brokers and leaders, but no leader that is older than a known one (KIP-320)."""
         if len(self.known) + len(self._epochs) > ROUTES_MAX:

@@ -1,27 +1,31 @@
 """The base classes of networks on real sockets: settings, clocks, connecting, TLS and
 authentication.
 
-`sockets` adds blocking I/O to them, and `trio_sockets` adds I/O on trio.
+`sockets` adds how threads wait, and `trio_sockets` how trio's tasks do.
 """
 
 from __future__ import annotations
 
 import math
 import socket
+import threading
 import time
 from abc import abstractmethod
-from collections.abc import Callable, Iterator
+from collections import deque
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import Final, TypeVar
+from typing import Any, Final, Protocol, TypeVar
 
 from partitions import wire
 from partitions.client import Address, ClientConnection, ClientError, FailureStage
 from partitions.client.dialing import dial, left_s, resolve
 from partitions.client.errors import WHY_CLOSED_AT_ONCE, ClosedAtOnce
+from partitions.client.pipeline import LOGIN_APIS, Call, NotSent, Pipeline
 from partitions.client.retry import READS
-from partitions.client.security import Authenticator, BlockingCaller, Security
+from partitions.client.security import Authenticator, Security
 
+T = TypeVar("T")
 R = TypeVar("R", bound=wire.Response)
 
 READ_BYTES: Final = 1 << 18
@@ -32,7 +36,6 @@ MARGIN_S: Final = 5.0
 """A short session is renewed sooner: this long before its end, or at its half. A broker closes the
 connection if a request arrives late."""
 NO_SECURITY: Final = Security()
-_OF_SASL: Final = (wire.ApiKey.SASL_HANDSHAKE, wire.ApiKey.SASL_AUTHENTICATE)
 
 
 class SocketNetwork:
@@ -72,73 +75,273 @@ class SocketNetwork:
         return time.time_ns() // 1_000_000
 
 
+class Signal(Protocol):
+    """Wakes one thread or task."""
+
+    def set(self) -> None:
+        """End the present `wait`, or else the next one."""
+
+    async def wait(self) -> None:
+        """Wait for a `set`."""
+
+
 class SocketConnection(ClientConnection):
-    """Opens, authenticates and closes a socket to one broker. Subclasses send the requests."""
+    """Opens a socket to one broker, authenticates, and moves the bytes of a `Pipeline`.
+
+    Nothing runs in the background. One of the callers is the *reader*: it waits for the socket, and
+    reads and writes for all. When it leaves, it wakes the next. Subclasses only say how to wait.
+    """
 
     def __init__(self, network: SocketNetwork, address: Address) -> None:
         self._network = network
         self._address = address
-        self._frames = wire.WireClient(network.client_id, network.response_bytes_max)
+        codec = wire.WireClient(network.client_id, network.response_bytes_max)
+        self._pipeline = Pipeline(codec)
+        self._output = deque[memoryview]()
+        """The frames that the socket has not taken yet."""
+        self._lock = threading.RLock()
+        """The lock for the pipeline and the socket's calls. Nobody waits while holding it."""
         self._socket: socket.socket | None = None
-        self._closed = self._has_responded = False
+        self._users = 0
+        """The number of callers that use the socket without the lock."""
+        self._closed = self._is_open = self._has_responded = self._has_reader = False
         self._authenticator: Authenticator | None = None
-        self._authentication_due_s = math.inf
         self._failure: Exception = ConnectionAbortedError("the connection was closed")
         """Raised to the callers that were waiting for the connection when it was closed."""
 
-    @property
     @abstractmethod
-    def is_closed(self) -> bool:
-        """Return whether the connection can no longer be used."""
+    def _signal(self) -> Signal:
+        """Return a new signal for a caller."""
 
     @abstractmethod
-    async def _request(self, request: wire.Request[R], version: int, timeout_s: float) -> R:
-        """Send a request and return its response, while nobody else uses the connection."""
+    async def _wait_for_socket(self, opened: socket.socket, writes: bool, left_s: float) -> None:
+        """Wait at most `left_s` until the socket is readable, or with `writes` also writable."""
+
+    @abstractmethod
+    async def _blocking(self, call: Callable[[], T]) -> T:
+        """Call a function that may block."""
+
+    async def _let_others_run(self) -> None:
+        """Give other callers a turn, and raise if this one is cancelled."""
+
+    def _is_cancellation(self, error: BaseException) -> bool:
+        """Return whether this exception can only have come from a wait, unlike that of Ctrl-C."""
+        return False
+
+    @property
+    def is_closed(self) -> bool:
+        """Return whether the connection can no longer be used."""
+        with self._lock:
+            is_idle = not (self._closed or self._users or self._pipeline.in_flight)
+            if is_idle and self._has_responded and self._has_input():
+                self.close()
+            return self._closed
 
     def _has_input(self) -> bool:
         """Return whether the idle socket is readable, which means that the broker has closed it."""
         assert self._socket is not None
         try:
-            self._socket.settimeout(0)
             socket.socket.recv(self._socket, 1, socket.MSG_PEEK)  # below TLS
         except OSError as error:
             return not isinstance(error, BlockingIOError)
         return True
 
-    async def _open(self, timeout_s: float, blocking: BlockingCaller) -> None:
-        began = await blocking(partial(self._connect, timeout_s))
-        if self._network.security.authenticator is not None:
-            await self._authenticate(timeout_s, time.monotonic() - began, blocking)
+    # --- requests
 
-    async def _authenticate_if_due(self, timeout_s: float, blocking: BlockingCaller) -> None:
+    async def request(
+        self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False
+    ) -> R:
+        """Send a request when the pipeline allows it, and return the response."""
+        await self._let_others_run()
+        signal, is_reader = self._signal(), False
+        call: Call[Any] = Call(request, version, timeout_s, alone, signal.set)
+        try:
+            self._add(call)
+            while call.outcome is None:
+                with self._lock:
+                    if not self._has_reader:
+                        self._has_reader = is_reader = True
+                await (self._read_until(call) if is_reader else signal.wait())
+        except BaseException as error:
+            self._abandon(call, error)
+            raise
+        finally:
+            with self._lock:
+                if is_reader:
+                    self._has_reader = False
+                if not self._has_reader and (following := self._pipeline.first_awaited()):
+                    following.wake()
+        response: R = call.result()
+        return response
+
+    def _add(self, call: Call[Any]) -> None:
+        with self._lock:
+            self._pipeline.add(call, time.monotonic())
+            self._write()
+
+    def _abandon(self, call: Call[Any], error: BaseException) -> None:
+        with self._lock:
+            if not self._is_cancellation(error):
+                self.close()
+                return
+            self._pipeline.cancel(call)
+            self._write()
+            if self._output and self._pipeline.first_awaited() is None:
+                self.close()  # otherwise the rest would be sent with some much later request
+
+    async def _read_until(self, call: Call[Any]) -> None:
+        """Read and write for all callers, until this one's request has an outcome."""
+        with self._using_socket():
+            while call.outcome is None:
+                if wait := self._step():
+                    await wait
+                elif call.outcome is None:
+                    await self._let_others_run()
+
+    def _step(self) -> Awaitable[None] | None:
+        """Read and write what the socket allows at once. Return what to wait for, if anything."""
+        with self._lock:
+            pipeline, opened = self._pipeline, self._socket
+            if self._closed or opened is None:
+                self.close()
+                return None
+            if pipeline.waits_for_login(time.monotonic()):
+                return self._authenticate_again()
+            try:
+                has_read = self._read(opened)
+                self._write()
+                if not pipeline.in_flight:
+                    return None
+                left = left_s(pipeline.deadline_s())
+            except (OSError, wire.MalformedFrame) as error:
+                self._end(self._explained(error))
+                return None
+            return None if has_read else self._wait_for_socket(opened, bool(self._output), left)
+
+    def _write(self) -> None:
+        """Give the socket as much as it takes of the requests that may be sent."""
+        output = self._output
+        output.extend(map(memoryview, self._pipeline.start(time.monotonic())))
+        while output and self._socket is not None:
+            try:
+                sent = self._socket.send(output[0])
+            except OSError as error:
+                if not self._would_block(error):
+                    self._end(self._explained(error))
+                return
+            if sent < len(output[0]):
+                output[0] = output[0][sent:]
+            else:
+                output.popleft()
+
+    def _read(self, opened: socket.socket) -> bool:
+        """Read once, and return whether anything had arrived."""
+        try:
+            count = self._receive(opened)
+        except OSError as error:
+            if self._would_block(error):
+                return False
+            raise
+        if not count:
+            raise ConnectionResetError("the connection was closed without a response")
+        return True
+
+    def _receive(self, opened: socket.socket) -> int:
+        """Give the socket's next bytes to the pipeline, and return their number."""
+        data = opened.recv(READ_BYTES)
+        for key in self._pipeline.receive(data, time.monotonic()):
+            self._responded(key)
+        return len(data)
+
+    def _would_block(self, error: OSError) -> bool:
+        if self._network.security.tls is None:
+            return isinstance(error, BlockingIOError)
+        import ssl
+
+        return isinstance(error, BlockingIOError | ssl.SSLWantReadError | ssl.SSLWantWriteError)
+
+    @contextmanager
+    def _using_socket(self) -> Iterator[None]:
+        """Keep the socket's descriptor, also if the connection is closed meanwhile.
+
+        Otherwise a wait, or OpenSSL, could use a number that already belongs to another file.
+        """
+        with self._lock:
+            self._users += 1
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._users -= 1
+                if self._closed:
+                    self.close()
+
+    # --- connecting and authenticating
+
+    async def _open(self, timeout_s: float) -> None:
+        """Connect and authenticate, unless that is done. Only one caller at a time may do so."""
+        if self._closed:
+            raise self._failure
+        if self._is_open:
+            return
+        with self._using_socket():
+            try:
+                began = await self._blocking(partial(self._connect, timeout_s))
+                if self._closed:
+                    raise self._failure
+                if self._network.security.authenticator is not None:
+                    await self._authenticate(timeout_s, time.monotonic() - began)
+            except BaseException as error:
+                self._end(error)
+                raise
+        self._is_open = True
+
+    async def _authenticate_again(self) -> None:
         """Renew the SASL session before a request, also if it has expired meanwhile.
 
         A new connection would not do, because a share session and its locks end with theirs. A
-        failure closes the connection, and raises an error which shows that the request was not
-        sent.
+        failure closes the connection, on which no request is in flight.
         """
-        if time.monotonic() < self._authentication_due_s:
+        with self._lock:
+            first = self._pipeline.first_awaited()
+        if first is None:  # the connection was closed meanwhile
             return
+        timeout_s = first.timeout_s
         try:
-            await self._authenticate(timeout_s, 0, blocking)
+            await self._authenticate(timeout_s, 0)
         except (OSError, wire.MalformedFrame, ClientError) as cause:
-            error = ClientError.broken(cause, FailureStage.UNREACHABLE, self._address, timeout_s)
-            if not error.is_credential_rejected:  # if it lasts, a new connection finds the cause
-                error = ClientError(error.reason, FailureStage.UNREACHABLE)
-            self._end(error)
-            raise error from cause
+            self._end(self._renewal_error(cause, timeout_s))
         except BaseException:  # nothing can follow a part of the exchange
             self.close()
             raise
+        with self._lock:
+            frames = self._pipeline.start(time.monotonic(), has_logged_in=True)
+            self._output.extend(map(memoryview, frames))
 
-    async def _authenticate(
-        self, timeout_s: float, spent_s: float, blocking: BlockingCaller
-    ) -> None:
+    def _renewal_error(self, cause: Exception, timeout_s: float) -> ClientError:
+        error = ClientError.broken(cause, FailureStage.UNREACHABLE, self._address, timeout_s)
+        if error.is_credential_rejected:
+            return error
+        # If the cause lasts, a new connection finds it.
+        return ClientError(error.reason, FailureStage.UNREACHABLE)
+
+    async def _request_of_login(
+        self, request: wire.Request[R], version: int, timeout_s: float
+    ) -> R:
+        call: Call[Any] = Call(request, version, timeout_s, True, lambda: None)
+        self._add(call)
+        await self._read_until(call)
+        if isinstance(call.outcome, NotSent):
+            raise call.outcome.cause
+        response: R = call.result()
+        return response
+
+    async def _authenticate(self, timeout_s: float, spent_s: float) -> None:
         from partitions.client.security.authentication import authenticate, user_of
 
         security, former = self._network.security, self._authenticator
         is_fixed = security.renew is None and security.refusals is None
-        chosen = security.authenticator if is_fixed else await blocking(self._take_turn)
+        chosen = security.authenticator if is_fixed else await self._blocking(self._take_turn)
         assert chosen is not None
         began = time.monotonic()
         left = partial(left_s, began + timeout_s - spent_s)
@@ -147,10 +350,10 @@ class SocketConnection(ClientConnection):
                 # A broker would refuse that like a wrong password.
                 raise ConnectionAbortedError("the client's user has changed")
             self._authenticator = chosen
-            host = self._address.host
-            lifetime_s = await authenticate(self._request, chosen, host, left, blocking) / 1000
+            send, host = self._request_of_login, self._address.host
+            lifetime_s = await authenticate(send, chosen, host, left, self._blocking) / 1000
         used_s = max(lifetime_s / 2, min(LIFETIME_USED * lifetime_s, lifetime_s - MARGIN_S))
-        self._authentication_due_s = began + used_s if lifetime_s > 0 else math.inf
+        self._pipeline.login_due_s = began + used_s if lifetime_s > 0 else math.inf
 
     def _take_turn(self) -> Authenticator | None:
         """Return the credentials for a login, blocking."""
@@ -198,6 +401,7 @@ class SocketConnection(ClientConnection):
                     at_once = isinstance(error.__cause__, tls.CLOSED)
                     wrong = _wrong_settings(str(error), is_closed_at_once=at_once)
                     raise self._refused(wrong) from error
+            self._socket.setblocking(False)
         except TimeoutError as error:
             raise _no_response(timeout_s) from error
         finally:
@@ -210,7 +414,7 @@ class SocketConnection(ClientConnection):
         if security.refusals is not None:
             if security.authenticator is None and not self._has_responded:
                 security.refusals.accepted(self._address, None)  # the certificate
-            if key is not wire.ApiKey.API_VERSIONS and key not in _OF_SASL:
+            if key is not wire.ApiKey.API_VERSIONS and key not in LOGIN_APIS:
                 security.refusals.has_worked = True
         self._has_responded = True
         if key is not wire.ApiKey.API_VERSIONS:
@@ -225,19 +429,22 @@ class SocketConnection(ClientConnection):
         return refusals.refused(self._address, self._authenticator, error)
 
     def _end(self, error: BaseException) -> None:
-        """Close the connection, and keep `error` to raise to later callers."""
-        self._failure = error if isinstance(error, Exception) else self._failure
-        self.close()
+        """Close the connection, and keep `error` to raise to its present and later callers."""
+        with self._lock:
+            if isinstance(error, Exception) and not self._closed:
+                self._failure = error
+            self.close()
 
-    def _explained(self, error: Exception, key: wire.ApiKey) -> Exception:
+    def _explained(self, error: Exception) -> Exception:
         """Return an error with advice if wrong security settings probably caused `error`, else
         `error`.
 
         A port that wants another protocol closes the connection at the first request, or responds
         with TLS bytes. TLS 1.3 also rejects a client's certificate only at that point.
         """
-        if key not in READS and key is not wire.ApiKey.SASL_HANDSHAKE:
-            return error  # its outcome is unknown
+        keys = {call.request.API_KEY for call in self._pipeline.in_flight}
+        if not keys <= READS | {wire.ApiKey.SASL_HANDSHAKE}:
+            return error  # an outcome is unknown
         security, closed = self._network.security, isinstance(error, ConnectionError)
         if security.tls is not None:
             import ssl
@@ -256,14 +463,15 @@ class SocketConnection(ClientConnection):
 
     def close(self) -> None:
         """Close the connection at once. The broker may still execute requests that were sent."""
-        self._closed = True
-        if self._socket is not None:
-            with suppress(OSError):  # it wakes a thread that waits for a response
-                socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
-            self._free(self._socket)
-
-    def _free(self, ended: socket.socket) -> None:
-        ended.close()
+        with self._lock:
+            self._closed = True
+            self._output.clear()
+            self._pipeline.fail(self._failure)
+            if self._socket is not None:
+                with suppress(OSError):  # it wakes the reader
+                    socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
+                if not self._users:
+                    self._socket.close()
 
 
 def _wrong_settings(reason: str, *, is_closed_at_once: bool) -> ClientError:

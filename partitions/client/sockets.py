@@ -5,23 +5,27 @@ Its coroutines never suspend, so `run` needs no event loop.
 
 from __future__ import annotations
 
+import select
 import socket
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Coroutine, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Coroutine, Sequence
+from contextlib import suppress
+from queue import SimpleQueue
 from typing import Any, Final, TypeVar
 
 from partitions import wire
 from partitions.client import Address, ClientConnection
-from partitions.client.dialing import left_s
-from partitions.client.socket_base import READ_BYTES, SocketConnection, SocketNetwork
+from partitions.client.socket_base import Signal, SocketConnection, SocketNetwork
 
 T = TypeVar("T")
 R = TypeVar("R", bound=wire.Response)
 
 THREADS_MAX: Final = 32
+_POLL_MAX_S: Final = 86_400
+"""The longest single wait, because `poll` takes its milliseconds in 32 bits."""
+_PREFIX_BYTES: Final = 4
 
 
 def run(work: Coroutine[Any, Any, T]) -> T:
@@ -33,20 +37,6 @@ def run(work: Coroutine[Any, Any, T]) -> T:
         return result
     work.close()
     raise RuntimeError("the coroutine awaits something other than `Sockets`")
-
-
-async def _at_once(call: Callable[[], T]) -> T:
-    return call()
-
-
-def _filled(opened: socket.socket, buffer: memoryview, deadline: float) -> memoryview:
-    rest = buffer
-    while rest:
-        opened.settimeout(left_s(deadline))
-        if not (count := opened.recv_into(rest)):
-            raise ConnectionResetError("the connection was closed without a response")
-        rest = rest[count:]
-    return buffer
 
 
 class Sockets(SocketNetwork):
@@ -90,110 +80,77 @@ class Sockets(SocketNetwork):
 
     def connection(self, address: Address) -> ClientConnection:
         """Return a new blocking connection, which is not open yet."""
-        return _Connection(self, address)
+        kind = _ReusingConnection if self.reuses_buffers else _Connection
+        return kind(self, address)
+
+
+class _Signal:
+    def __init__(self) -> None:
+        self._wakes = SimpleQueue[None]()
+
+    def set(self) -> None:
+        self._wakes.put(None)
+
+    async def wait(self) -> None:
+        self._wakes.get()
 
 
 class _Connection(SocketConnection):
-    """Implements `ClientConnection` for threads, which take turns.
-
-    A request's timeout starts when its thread gets the connection.
-    """
+    """Implements `ClientConnection` for threads."""
 
     def __init__(self, network: Sockets, address: Address) -> None:
         super().__init__(network, address)
-        self._turn = threading.RLock()
-        self._closing = threading.RLock()
-        self._buffer = memoryview(bytearray()) if network.reuses_buffers else None
-
-    @property
-    def is_closed(self) -> bool:
-        if self._has_responded and not self._closed and self._turn.acquire(blocking=False):
-            try:
-                if self._has_input():
-                    self.close()
-            finally:
-                self._turn.release()
-        if self._closed:
-            self.close()
-        return self._closed
-
-    def close(self) -> None:
-        with self._closing:
-            super().close()
-
-    def _free(self, ended: socket.socket) -> None:
-        """Close the socket, unless another thread is using it. That thread closes it afterwards.
-
-        Otherwise OpenSSL could go on using a descriptor number that already belongs to another
-        file.
-        """
-        if self._turn.acquire(blocking=False):
-            try:
-                ended.close()
-            finally:
-                self._turn.release()
-
-    @contextmanager
-    def _taking_turn(self) -> Iterator[None]:
-        try:
-            with self._turn:
-                yield
-        finally:
-            if self._closed:
-                self.close()
+        self._opening = threading.Lock()
 
     async def open(self, timeout_s: float) -> None:
-        with self._taking_turn():
-            if self._closed:
-                raise self._failure
-            if self._socket is None:
-                try:
-                    await self._open(timeout_s, _at_once)
-                except BaseException as error:
-                    self._end(error)
-                    raise
+        with self._opening:
+            await self._open(timeout_s)
 
-    async def request(self, request: wire.Request[R], version: int, timeout_s: float) -> R:
-        with self._taking_turn():
-            if not self._closed:
-                await self._authenticate_if_due(timeout_s, _at_once)
-            return await self._request(request, version, timeout_s)
+    def _signal(self) -> Signal:
+        return _Signal()
 
-    async def _request(self, request: wire.Request[R], version: int, timeout_s: float) -> R:
-        if self._closed or self._socket is None:
-            raise self._failure
-        try:
-            response = self._exchange(self._socket, request, version, timeout_s)
-        except (OSError, wire.MalformedFrame) as error:
-            self._end(self._explained(error, request.API_KEY))
-            raise self._failure from None
-        except BaseException:  # Ctrl-C: the response may still come
-            self.close()
-            raise
-        self._responded(request.API_KEY)
-        return response
+    async def _wait_for_socket(self, opened: socket.socket, writes: bool, left_s: float) -> None:
+        poll = select.poll()
+        poll.register(opened, select.POLLIN | select.POLLOUT if writes else select.POLLIN)
+        poll.poll(min(left_s, _POLL_MAX_S) * 1000)
 
-    def _exchange(
-        self, opened: socket.socket, request: wire.Request[R], version: int, timeout_s: float
+    async def _blocking(self, call: Callable[[], T]) -> T:
+        return call()
+
+
+class _ReusingConnection(_Connection):
+    """Receives each Fetch response into the same buffer. So no request overlaps with another."""
+
+    def __init__(self, network: Sockets, address: Address) -> None:
+        super().__init__(network, address)
+        self._buffer = memoryview(bytearray(_PREFIX_BYTES))
+        self._filled = 0
+
+    async def request(
+        self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False
     ) -> R:
-        deadline = time.monotonic() + timeout_s
-        opened.settimeout(left_s(deadline))
-        opened.sendall(self._frames.ask(request.API_KEY, version, request))
-        if self._buffer is not None and request.API_KEY is wire.ApiKey.FETCH:
-            size = int.from_bytes(_filled(opened, memoryview(bytearray(4)), deadline), signed=True)
-            if not 0 < size <= self._network.response_bytes_max:
-                raise wire.MalformedFrame(
-                    f"a frame of {size} bytes is announced, which is not a valid size"
-                )
-            if size > len(self._buffer):
-                self._buffer = memoryview(bytearray(size + size // 2))
-            _, response = self._frames.answer(_filled(opened, self._buffer[:size], deadline))
-            assert isinstance(response, request.RESPONSE)
-            return response
-        while True:
-            opened.settimeout(left_s(deadline))
-            if not (data := opened.recv(READ_BYTES)):
-                raise ConnectionResetError("the connection was closed without a response")
-            for _, response in self._frames.receive(data):
-                assert isinstance(response, request.RESPONSE)
-                return response
+        return await super().request(request, version, timeout_s, alone=True)
+
+    def _receive(self, opened: socket.socket) -> int:
+        in_flight = self._pipeline.in_flight
+        if not in_flight or in_flight[0].request.API_KEY is not wire.ApiKey.FETCH:
+            return super()._receive(opened)
+        count = opened.recv_into(self._buffer[self._filled :])
+        self._filled += count
+        if self._filled < _PREFIX_BYTES:
+            return count
+        size = int.from_bytes(self._buffer[:_PREFIX_BYTES], signed=True)
+        end = _PREFIX_BYTES + size
+        if not 0 < size <= self._network.response_bytes_max or self._filled > end:
+            raise wire.MalformedFrame(
+                f"a frame of {size} bytes is announced, which is not a valid size"
+            )
+        if end > len(self._buffer):
+            larger = memoryview(bytearray(end + size // 2))
+            larger[: self._filled] = self._buffer[: self._filled]
+            self._buffer = larger
+        elif self._filled == end:
+            self._filled = 0
+            frame = self._buffer[_PREFIX_BYTES:end]
+            self._responded(self._pipeline.answer(frame, time.monotonic()))
+        return count

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Container, Iterable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Container, Iterable, Mapping, Sequence
 
 from partitions import wire
+from partitions.client import batches
 from partitions.client.client import Client
-from partitions.client.errors import UNDECIDED, ClientError, missing_permission
+from partitions.client.errors import ClientError, missing_permission
 from partitions.client.routing import CONTROLLER, TopicPartition, by_topic
 from partitions.errors import ErrorCode
 from raftlog.addresses import Address
@@ -76,17 +76,17 @@ async def create_all(
     *,
     idempotent: bool,
 ) -> dict[str, ClientError | None]:
-    """Create several topics in one request, and return each one's error, or None for success.
+    """Create several topics together, and return each one's error, or None for success.
 
     Set `idempotent` to retry after an unknown outcome. A topic that an earlier attempt created is
     then reported as existing already.
     """
 
-    async def send(some: list[str]) -> _Results:
+    async def send(some: list[str]) -> dict[str, ClientError | None]:
         request = _creation(client, some, partitions, replication_factor, configs)
-        return (await client.send(CONTROLLER, request)).topics
+        return _errors((await client.send(CONTROLLER, request)).topics)
 
-    return await _for_all(client, names, send, idempotent)
+    return await batches.send(client, names, send, idempotent=idempotent)
 
 
 def _creation(
@@ -120,16 +120,16 @@ async def delete(client: Client, name: str, *, missing_ok: bool = False) -> None
 async def delete_all(
     client: Client, names: Iterable[str], *, idempotent: bool
 ) -> dict[str, ClientError | None]:
-    """Delete several topics in one request, and return each one's error, or None for success.
+    """Delete several topics together, and return each one's error, or None for success.
 
     Set `idempotent` to retry after an unknown outcome. A topic that an earlier attempt deleted is
     then reported as unknown.
     """
 
-    async def send(some: list[str]) -> _Results:
-        return (await client.send(CONTROLLER, _deletion(client, some))).responses
+    async def send(some: list[str]) -> dict[str, ClientError | None]:
+        return _errors((await client.send(CONTROLLER, _deletion(client, some))).responses)
 
-    return await _for_all(client, names, send, idempotent)
+    return await batches.send(client, names, send, idempotent=idempotent)
 
 
 def _deletion(client: Client, names: list[str]) -> wire.delete_topics.DeleteTopicsRequest:
@@ -140,43 +140,13 @@ def _deletion(client: Client, names: list[str]) -> wire.delete_topics.DeleteTopi
     )
 
 
-async def _for_all(
-    client: Client,
-    names: Iterable[str],
-    send: Callable[[list[str]], Awaitable[_Results]],
-    idempotent: bool,
-) -> dict[str, ClientError | None]:
-    """Send a request for many topics, and retry only those that have failed with a transient
-    error."""
-    lacking = ClientError.of(ErrorCode.UNKNOWN_SERVER_ERROR, "the response lacks the topic")
-    found: dict[str, ClientError | None] = dict.fromkeys(names, lacking)
-    left = list(found)
-
-    async def attempt() -> None:
-        try:
-            results = await send(left)
-        except ClientError as error:
-            found.update(dict.fromkeys(left, error))
-            raise
-        for each in results:
-            failed = _write_error(each.error_code, each.error_message)
-            found[each.name or ""] = failed if each.error_code else None
-        passing = {n: e for n in left if (e := found[n]) and e.code in client.retry.codes}
-        left[:] = passing
-        if passing:
-            raise max(passing.values(), key=lambda each: each.unknown)
-
-    with suppress(ClientError):  # it is among the results
-        await client.retrying(attempt, idempotent=idempotent)
-    return found
-
-
-def _write_error(code: int, message: str | None, address: Address | None = None) -> ClientError:
-    """Build the error for one item of a write, marked `unknown` if the write may still take
-    effect."""
-    error = ClientError.of(code, message, address)
-    error.unknown = error.code in UNDECIDED
-    return error
+def _errors(results: _Results) -> dict[str, ClientError | None]:
+    return {
+        each.name or "": (
+            batches.write_error(each.error_code, each.error_message) if each.error_code else None
+        )
+        for each in results
+    }
 
 
 async def trim(
@@ -205,7 +175,7 @@ async def trim(
         )
         return {
             TopicPartition(topic.name, part.partition_index): (
-                _write_error(
+                batches.write_error(
                     part.error_code, missing_permission(request.API_KEY, part.error_code), leader
                 )
                 if part.error_code

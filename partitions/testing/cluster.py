@@ -75,7 +75,7 @@ class SimCluster:
 
     def network(self) -> SimNetwork:
         """The network for a new `partitions.client.Client`, with its own address."""
-        return SimNetwork(self.world, self.new_address())
+        return SimNetwork(self.world, self.new_address(), sends_at_once=True)
 
     def client(self) -> SimClient:
         """A new client with its own address."""

@@ -126,8 +126,10 @@ class SimCommand(SimNetwork):
 class _Connection(SimConnection):
     _network: SimCommand
 
-    async def request(self, request: wire.Request[R], version: int, timeout_s: float) -> R:
+    async def request(
+        self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False
+    ) -> R:
         await self._network.calling(request.API_KEY.name)
-        response = await super().request(request, version, timeout_s)
+        response = await super().request(request, version, timeout_s, alone)
         await self._network.if_alive()
         return response

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Sequence
 from functools import partial
@@ -9,14 +10,22 @@ from typing import Any, Final, TypeVar
 
 from partitions import wire
 from partitions.client import Address
+from partitions.client.pipeline import Call, Pipeline
 from partitions.testing.tasks import Promise, sleep, spawn, within
 from partitions.testing.world import KAFKA_PORT, SimWorld, host_of, node_of
+from raftlog.seams import Timer
 from raftlog.testing.reactor import EPOCH_MS
 from raftlog.testing.streams import Stream
 
 T = TypeVar("T")
 R = TypeVar("R", bound=wire.Response)
 US: Final = 1_000_000
+BREAK_CHANCES: Final = (0, 0.02, 0.2)
+"""The values from which simulations draw a `break_chance`."""
+BREAK_WITHIN_US: Final = 2_000
+"""A drawn break comes up to this long after its request, so that some of the requests in flight
+have taken effect, and others have not."""
+_CLOSED: Final = "the connection was closed without a response"
 
 
 def address_of(node: int) -> Address:
@@ -28,7 +37,15 @@ class SimNetwork:
     """Implements the Kafka client's `Network` on virtual time. The client's `address` must differ
     from all brokers'."""
 
-    def __init__(self, world: SimWorld, address: int) -> None:
+    def __init__(self, world: SimWorld, address: int, *, sends_at_once: bool = False) -> None:
+        """With `sends_at_once`, no request waits for an earlier one, as with Kafka's producers."""
+        self.sends_at_once = sends_at_once
+        self.round_trips = 0
+        """The longest chain so far of requests that each began after the response to the former."""
+        self.break_chance = 0.0
+        """The chance that a request which overlaps with another breaks their connection."""
+        self.breaks = 0
+        """The connections that `break_chance` has broken with several requests in flight."""
         self.world = world
         self.address = address
         self.client_id = f"client{address}"
@@ -68,52 +85,93 @@ class _Response(Awaitable[T]):
 
 
 class SimConnection:
-    """Implements `ClientConnection` over a virtual stream. `request` sends at once, without being
-    awaited, so several can be in flight."""
+    """Implements `ClientConnection` over a virtual stream. `request` takes effect without being
+    awaited."""
 
     def __init__(self, network: SimNetwork, node: int) -> None:
         self.is_closed = False
         self._network = network
         self._world = network.world
         self._node = node
-        self._codec = wire.WireClient(network.client_id)
+        codec = wire.WireClient(network.client_id)
+        self._pipeline = Pipeline(codec, sends_at_once=network.sends_at_once)
         self._opened: Promise[Stream[bytes] | None] | None = None
         self._stream: Stream[bytes] | None = None
-        self._responses: deque[Promise[Any]] = deque()
+        self._depths = deque[int]()
+        """For each request in flight, the length of the chain of round trips that it ends."""
+        self._deadline_s = math.inf
+        self._timer: Timer | None = None
 
     async def open(self, timeout_s: float) -> None:
         if self._opened is None:
             self._opened = Promise()
             process, address = self._network.process, self._network.address
             self._world.streams.connect(process, address, self._node, KAFKA_PORT, self._connected)
-        if self._stream is None:
-            await self._wait(self._opened, timeout_s, "connection refused")
+        if self._stream is not None:
+            return
+        if await within(self._world.reactor, self._opened, round(timeout_s * US)) is None:
+            self._network.failures += 1
+            if self._opened.done:
+                self.close()
+                raise ConnectionError("connection refused")
+            self._time_out()
+            raise TimeoutError
 
-    def request(self, request: wire.Request[R], version: int, timeout_s: float) -> Awaitable[R]:
-        response: Promise[R | None] = Promise()
-        if self._stream is None or self.is_closed:
-            response.resolve(None)
+    def request(
+        self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False
+    ) -> Awaitable[R]:
+        done = Promise[None]()
+        call: Call[Any] = Call(request, version, timeout_s, alone, partial(done.resolve, None))
+        if self._stream is None:
+            call.finish(ConnectionError(_CLOSED))
         else:
-            self._responses.append(response)
-            self._world.send(self._stream, self._codec.ask(request.API_KEY, version, request))
-        broken = "the connection was closed without a response"
-        return _Response(partial(self._wait, response, timeout_s, broken))
+            self._pipeline.add(call, self._network.now_s())
+            self._send()
+        return _Response(partial(self._result, call, done))
 
     def close(self) -> None:
         if self._stream is not None:
             self._stream.close()
         self._end()
 
-    async def _wait(self, wanted: Promise[T | None], timeout_s: float, broken: str) -> T:
-        value = await within(self._world.reactor, wanted, round(timeout_s * US))
-        if value is not None:
-            return value
-        self._network.failures += 1
-        error = ConnectionError(broken) if wanted.done else TimeoutError()
-        if not wanted.done:
-            self._world.note(self._network.address, "timeout", self._node)
+    async def _result(self, call: Call[R], done: Promise[None]) -> R:
+        await done
+        if isinstance(call.outcome, OSError):
+            self._network.failures += 1
+        return call.result()
+
+    def _send(self) -> None:
+        network, reactor = self._network, self._world.reactor
+        for frame in self._pipeline.start(network.now_s()):
+            assert self._stream is not None
+            self._world.send(self._stream, frame)
+            self._depths.append(network.round_trips + 1)
+            may_break = network.break_chance > 0 and len(self._depths) > 1
+            if may_break and reactor.random.random() < network.break_chance:
+                delay_us = reactor.random.randrange(BREAK_WITHIN_US)
+                reactor.post_at(reactor.now_us() + delay_us, self._break)
+        self._set_timer()
+
+    def _set_timer(self) -> None:
+        deadline_s = self._pipeline.deadline_s()
+        if deadline_s == self._deadline_s:
+            return
+        if self._timer is not None:
+            self._timer.cancel()
+        self._deadline_s, self._timer = deadline_s, None
+        if deadline_s < math.inf:
+            self._timer = self._world.reactor.call_at(round(deadline_s * US), self._time_out)
+
+    def _time_out(self) -> None:
+        self._world.note(self._network.address, "timeout", self._node)
+        self._pipeline.fail(TimeoutError())
         self.close()
-        raise error
+
+    def _break(self) -> None:
+        if self._stream is not None and self._stream.is_open and len(self._depths) > 1:
+            self._network.breaks += 1
+            self._world.note(self._network.address, "break", self._node)
+            self._stream.reset()
 
     def _connected(self, stream: Stream[bytes] | None) -> None:
         assert self._opened is not None
@@ -126,13 +184,15 @@ class SimConnection:
         self._opened.resolve(stream)
 
     def _received(self, data: bytes) -> None:
-        self._world.note_frame(self._network.address, "response", self._node, data)
-        for _, response in self._codec.receive(data):
-            self._responses.popleft().resolve(response)
+        network = self._network
+        self._world.note_frame(network.address, "response", self._node, data)
+        for _ in self._pipeline.receive(data, network.now_s()):
+            network.round_trips = max(network.round_trips, self._depths.popleft())
+        self._send()
 
     def _end(self) -> None:
         self.is_closed = True
         if self._opened is not None:
             self._opened.resolve(None)
-        while self._responses:
-            self._responses.popleft().resolve(None)
+        self._pipeline.fail(ConnectionError(_CLOSED))
+        self._set_timer()

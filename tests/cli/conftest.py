@@ -100,7 +100,7 @@ def answering(*responses: wire.Response) -> Client:
 
         def close(self): ...
 
-        async def request(self, request, version, timeout_s):
+        async def request(self, request, version, timeout_s, alone=False):
             return by_api[request.API_KEY]
 
     served = [

@@ -172,7 +172,7 @@ def test_a_timeout(name, fails, monkeypatch):
     """Brokers greet, and are silent when they are asked anything else."""
     usual = SimConnection.request
 
-    def request(self, request, version, timeout_s):
+    def request(self, request, version, timeout_s, alone=False):
         is_greeting = isinstance(request, wire.metadata.MetadataRequest) and request.topics == []
         if is_greeting or isinstance(request, wire.api_versions.ApiVersionsRequest):
             return usual(self, request, version, timeout_s)

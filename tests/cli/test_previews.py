@@ -75,7 +75,7 @@ def ask(quorate, words: str):
 def test_a_dry_run_sends_nothing_that_changes(quorate, cluster, monkeypatch):
     usual = SimConnection.request
 
-    def request(self, request, version, timeout_s):
+    def request(self, request, version, timeout_s, alone=False):
         name = type(request).__name__
         assert any(word in name for word in READS) or getattr(request, "validate_only", 0), name
         return usual(self, request, version, timeout_s)

@@ -150,8 +150,10 @@ class _Connection:
             raise ConnectionError(self._down[self.address])
         await self._counted(self._inner.open(timeout_s))
 
-    def request(self, request: wire.Request[R], version: int, timeout_s: float) -> Awaitable[R]:
-        return self._counted(self._inner.request(request, version, timeout_s))
+    def request(
+        self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False
+    ) -> Awaitable[R]:
+        return self._counted(self._inner.request(request, version, timeout_s, alone))
 
     async def _counted(self, call: Awaitable[T]) -> T:
         self._calls += 1

@@ -1,5 +1,5 @@
 """Tests copying a whole simulated cluster to a second one, by backup and restore or by mirroring,
-with commands that are killed at random points.
+with commands that are killed at random points, and whose connections break amid several requests.
 
 A command may fail. But if a restore succeeds, or a mirror's promotion (the failover that makes its
 topics writable), the copy must equal the source.
@@ -26,6 +26,7 @@ from partitions.copy.model import TopicSelection
 from partitions.records import Record, build_batch
 from partitions.testing.command import SimCommand
 from partitions.testing.copies import Violation
+from partitions.testing.network import BREAK_CHANCES
 from partitions.testing.object_store import MemoryBucket
 from partitions.testing.reading import bounds, latest
 
@@ -100,6 +101,8 @@ class Copying:
     async def _attempt(self, work: Work, *, may_be_killed: bool) -> bool:
         killed_at = any_call(self._random, CALLS_MAX) if may_be_killed else None
         command = SimCommand(self._source, self._bucket)
+        if may_be_killed:
+            command.break_chance = self._random.choice(BREAK_CHANCES)
         has_succeeded = bool(await attempt(command, work, killed_at))
         if may_be_killed and self._random.random() < 0.2:
             self._target.brokers[TARGET_NODE].crash()

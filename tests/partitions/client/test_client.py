@@ -97,7 +97,7 @@ class Connection:
         if self._address in self._cluster.down:
             raise self._cluster.down[self._address]
 
-    async def request(self, request: Any, version: int, timeout_s: float) -> Any:
+    async def request(self, request: Any, version: int, timeout_s: float, alone: bool) -> Any:
         assert not self.is_closed
         self._cluster.sent.append((self._address.port, request.API_KEY, version))
         return self._cluster.respond(self._address.port, request)

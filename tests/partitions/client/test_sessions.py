@@ -46,7 +46,7 @@ def client_of(network, passwords, keys):
 
 
 async def expire(client, address) -> None:
-    (await client.connect(address))._authentication_due_s -= 3600
+    (await client.connect(address))._pipeline.login_due_s -= 3600
 
 
 async def test_a_session_is_renewed_when_that_is_due(network) -> None:

@@ -38,18 +38,21 @@ def test_an_idle_connection_notices_its_end() -> None:
 def test_a_descriptor_is_not_freed_while_another_thread_uses_it(monkeypatch) -> None:
     """OpenSSL keeps its number, and would read from the next file that the process opens."""
     entered, closed, descriptors = threading.Event(), threading.Event(), []
-    with server(lambda each: each.recv(4096)) as address, ThreadPoolExecutor(1) as thread:
+    with (
+        server(lambda each: each.makefile("rb").read()) as address,
+        ThreadPoolExecutor(1) as thread,
+    ):
         connection = Sockets("test").connection(address)
         run(connection.open(PATIENCE_S))
-        exchange, descriptor = connection._exchange, connection._socket.fileno()
+        wait, descriptor = connection._wait_for_socket, connection._socket.fileno()
 
-        def held_up(opened, *more):
+        async def held_up(opened, *more):
             entered.set()
             closed.wait(PATIENCE_S)
             descriptors.append(opened.fileno())
-            return exchange(opened, *more)
+            return await wait(opened, *more)
 
-        monkeypatch.setattr(connection, "_exchange", held_up)
+        monkeypatch.setattr(connection, "_wait_for_socket", held_up)
         request = connection.request(wire.delete_groups.DeleteGroupsRequest(), 0, PATIENCE_S)
         asked = thread.submit(run, request)
         assert entered.wait(PATIENCE_S)

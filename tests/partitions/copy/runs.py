@@ -25,6 +25,7 @@ from partitions.records import Codec, Record, iter_records, split_batches
 from partitions.registry.state import RegistryState
 from partitions.testing import Promise
 from partitions.testing.logs import quiet_logs
+from partitions.testing.network import BREAK_CHANCES
 from partitions.testing.object_store import Fate
 from partitions.testing.reading import bounds, latest, visible
 from tests.partitions.copy.kit import COMPACTED, SCHEMAS, SECOND_US, Site, committed, framed
@@ -113,6 +114,7 @@ class Run:
     async def killed_soon(self, work, at_most_s):
         """Run a process until it ends or is killed; returns whether it has ended well."""
         process, ended = self.site.process(), Promise()
+        process.break_chance = self.random.choice(BREAK_CHANCES) if self.is_stormy else 0
 
         async def main():
             try:

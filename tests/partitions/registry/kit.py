@@ -50,12 +50,12 @@ class _Connection(SimConnection):
         super().__init__(instance, node)
         self._instance = instance
 
-    async def request(self, request, version, timeout_s):
+    async def request(self, request, version, timeout_s, alone=False):
         instance, name = self._instance, request.API_KEY.name
         if hook := instance.before.pop(name, None):
             await hook()
         instance.check_alive()
-        response = await super().request(request, version, timeout_s)
+        response = await super().request(request, version, timeout_s, alone)
         if hook := instance.after.pop(name, None):
             await hook()
         instance.check_alive()

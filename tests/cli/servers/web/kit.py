@@ -96,7 +96,7 @@ class _Connection:
             send = self._inner.request
             await authenticate(send, authenticator, self._host, lambda: timeout_s, _at_once)
 
-    async def request(self, request, version, timeout_s):
+    async def request(self, request, version, timeout_s, alone=False):
         async def exchange():
             return await self._inner.request(request, version, timeout_s)
 
