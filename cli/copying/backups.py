@@ -342,7 +342,10 @@ async def restore(
                 await brokers_store.check()
             when = iso(work.plan.description.taken_ms)
             work.plan.findings.append(notice(FindingKind.STORE_RESTORED, time=when))
-        if not dry_run:
+        if dry_run:
+            progress = running.tell_progress(lambda: "checking the settings, quotas and ACLs")
+            await running.beside(work.validate(), progress)
+        else:
             progress = running.tell_progress(lambda: running.progress_of(work.copier))
             faults = await running.beside(work.copy(), progress)
         if not dry_run and not faults:
@@ -355,7 +358,7 @@ async def restore(
             await work.open(
                 partial(brokers_store.enable_auth, snapshot, differs) if snapshot else None
             )
-    plan, description = work.plan, work.plan.description
+    plan, description = work.plan, work.written
     is_cut = any(origin.after for origin in plan.origins.values())
     advised = [each.for_cluster(cluster_options) for each in work.findings]
     findings = [difference(FindingKind.FAULT, each.topic, fault=str(each)) for each in faults]

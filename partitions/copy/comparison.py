@@ -15,7 +15,7 @@ from typing import NamedTuple
 from metadata.settings import topic_definition
 from partitions.client import delays
 from partitions.client.groups.progress import GroupPosition
-from partitions.copy import entries
+from partitions.copy import entries, refusals
 from partitions.copy.cluster import settings
 from partitions.copy.entries import ClusterEntry, Made
 from partitions.copy.in_use import InUse
@@ -31,6 +31,7 @@ from partitions.copy.model import (
     SourceTopic,
     offsets_text,
 )
+from partitions.copy.refusals import Refusals
 from partitions.records.dead_letters import REPLAY_GROUP
 from partitions.records.unsent import JournalEntry, Unsent, decode_entry
 
@@ -120,14 +121,18 @@ def compare(
     copy: ClusterDescription,
     made: Mapping[CopySubject, Made] | None = None,
     in_use: InUse | None = None,
+    refused: Refusals | None = None,
 ) -> CopyComparison:
     """Compare the descriptions of a source cluster and its copy, and give a verdict on each topic,
     partition, group, setting, ACL, quota and user of the source.
 
-    The last two arguments are for mirrors. `made` has the values that the mirror has recorded as
+    `made` and `in_use` are for mirrors. `made` has the values that the mirror has recorded as
     written by itself. `in_use` identifies entries that it must not change because topics open to
     producers depend on them. A difference in those is only a notice.
+
+    If the target has `refused` an item that differs, the finding has the sentence about that.
     """
+    refused = refused or {}
     found = [ComparisonFinding(CopySubject.TOPIC, CopyVerdict.LEFT_OUT) for _ in source.left_out]
     found += [
         ComparisonFinding(CopySubject.TOPIC, CopyVerdict.DIFFERENT, f"{name}: {UNREADABLE}")
@@ -141,7 +146,10 @@ def compare(
         )
     copies = {topic.name: topic for topic in copy.topics}
     for topic in source.topics:
-        found += _topic(topic, copies.get(topic.name))
+        own = list(_topic(topic, copies.get(topic.name)))
+        found += own
+        if CopyComparison(own).differences:
+            found += _refusals_of_topic(topic.name, refused)
     pairs = {
         topic.id: (topic, copies[topic.name]) for topic in source.topics if topic.name in copies
     }
@@ -149,7 +157,7 @@ def compare(
     has_lacking_groups = False
     for group in source.groups:
         if group.offsets:
-            own = list(_group(group, groups.get((group.name, group.is_share)), pairs))
+            own = list(_group(group, groups.get((group.name, group.is_share)), pairs, refused))
             has_lacking_groups |= bool(own)
             found += own or [ComparisonFinding(CopySubject.GROUP, CopyVerdict.EQUAL)]
     for text in copy.denied if has_lacking_groups else ():
@@ -157,14 +165,15 @@ def compare(
     present = entries.of_description(copy)
     for subject, wanted in entries.of_description(source).items():
         if wanted and NOT_READ.get(subject) in copy.omitted:
-            text = f"in the target, {NOT_READ[subject]}"
+            refusal = refused.get(refusals.WHOLE.get(subject, ""))
+            text = refusal or f"in the target, {NOT_READ[subject]}"
             found.append(ComparisonFinding(subject, CopyVerdict.DIFFERENT, text))
             continue
         written = (made or {}).get(subject, {})
         kept = in_use.kept(subject, wanted, present[subject], written) if in_use else {}
-        found += _entries(subject, wanted, present[subject], written, kept)
+        found += _entries(subject, wanted, present[subject], written, kept, refused)
         if made is not None and subject not in source.unseen:
-            found += _surplus(subject, wanted, present[subject], written, kept)
+            found += _surplus(subject, wanted, present[subject], written, kept, refused)
     return CopyComparison(found)
 
 
@@ -186,6 +195,12 @@ def _topic(topic: SourceTopic, copy: SourceTopic | None) -> Iterator[ComparisonF
         yield ComparisonFinding(
             CopySubject.PARTITION, verdict, text and f"{topic.name}-{number}: {text}"
         )
+
+
+def _refusals_of_topic(name: str, refused: Refusals) -> Iterator[ComparisonFinding]:
+    for what in (refusals.of_topic(name), refusals.of_topic_settings(name)):
+        if what in refused:
+            yield ComparisonFinding(None, CopyVerdict.DIFFERENT, refused[what])
 
 
 def _topic_settings(topic: SourceTopic, copy: SourceTopic) -> Iterator[ComparisonFinding]:
@@ -239,6 +254,7 @@ def _group(
     group: CopiedGroup,
     copy: CopiedGroup | None,
     topics: Mapping[str, tuple[SourceTopic, SourceTopic]],
+    refused: Refusals,
 ) -> Iterator[ComparisonFinding]:
     copied = {(each.topic_id, each.partition): each.offset for each in copy.offsets} if copy else {}
     for each in group.offsets:
@@ -258,6 +274,13 @@ def _group(
             verdict, why = CopyVerdict.NOTICE, ", which is beyond the partition's end"
         else:
             continue
+        names = (
+            refusals.of_offset(group.name, topic.name, each.partition),
+            refusals.of_offsets(group.name),
+        )
+        if verdict is not CopyVerdict.NOTICE and (refusal := refusals.first(refused, *names)):
+            yield ComparisonFinding(CopySubject.GROUP, CopyVerdict.DIFFERENT, refusal)
+            continue
         has = "no offset" if offset is None else f"offset {offset}"
         text = f"group {group.name} has {has} in {topic.name}-{each.partition}"
         yield ComparisonFinding(
@@ -271,6 +294,7 @@ def _entries(
     present: Mapping[str, ClusterEntry[object]],
     made: Made,
     kept: Mapping[str, str],
+    refused: Refusals,
 ) -> Iterator[ComparisonFinding]:
     """Compare the source's entries of one kind (`wanted`), such as its ACLs or quotas, with the
     target's (`present`), and yield a verdict on each source entry.
@@ -289,6 +313,8 @@ def _entries(
             )
         elif key in kept:
             yield ComparisonFinding(subject, CopyVerdict.NOTICE, kept[key])
+        elif refusal := _refusal_of(subject, entry, refused):
+            yield ComparisonFinding(subject, CopyVerdict.DIFFERENT, refusal)
         else:
             is_left_out = is_setting and key not in present and key not in made
             text = f"{entry.name} {entries.change_text(True, key in present)}"
@@ -297,12 +323,17 @@ def _entries(
             )
 
 
+def _refusal_of(subject: CopySubject, entry: ClusterEntry[object], refused: Refusals) -> str | None:
+    return refusals.first(refused, refusals.of_entry(entry), refusals.WHOLE.get(subject, ""))
+
+
 def _surplus(
     subject: CopySubject,
     wanted: Collection[str],
     present: Mapping[str, ClusterEntry[object]],
     made: Made,
     kept: Mapping[str, str],
+    refused: Refusals,
 ) -> Iterator[ComparisonFinding]:
     foreign = entries.foreign(present, made)
     for key, entry in [each for each in present.items() if each[0] not in wanted]:
@@ -310,7 +341,8 @@ def _surplus(
             yield ComparisonFinding(subject, CopyVerdict.NOTICE, kept[key])
         elif entry.name not in foreign:
             text = f"{entry.name} {entries.change_text(False, True)}"
-            yield ComparisonFinding(subject, CopyVerdict.DIFFERENT, text)
+            refusal = _refusal_of(subject, entry, refused)
+            yield ComparisonFinding(subject, CopyVerdict.DIFFERENT, refusal or text)
         elif subject in (CopySubject.ACL, CopySubject.USER):
             yield ComparisonFinding(
                 subject, CopyVerdict.NOTICE, f"{entry.name} is only in this cluster, and stays"

@@ -109,6 +109,7 @@ class FindingKind(Enum):
 
     # --- what the target has in place of what was saved
     REFUSED = "{subject}: not copied: {reason} [{code}]"
+    NOT_REMOVED = "{subject}: not removed: {reason}"
     UNEQUAL = "{text}"
     VALUE_KEPT = "{kept}"
     OFFSET_KEPT = "group {subject}: the offset in {where} stays {offset}; the source has {wanted}"

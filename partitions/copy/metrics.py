@@ -50,7 +50,8 @@ SECTION: Final = Section(
             "quorate_copy_refused_changes",
             MetricKind.GAUGE,
             (),
-            "Changes of groups, settings, ACLs, quotas or users that a mirror's target refuses.",
+            "Changes of topics, groups, settings, ACLs, quotas or users that a mirror's target "
+            "refuses.",
         ),
     ),
 )

@@ -24,6 +24,7 @@ from metadata.cluster.records import AclSet
 
 ACLS_MAX: Final = 10_000
 """A cluster has at most this many ACLs, because every broker indexes them in memory."""
+TOO_MANY_ACLS: Final = f"a cluster can have at most {ACLS_MAX} ACLs: use prefixes"
 TEXT_CHARACTERS_MAX: Final = 1_000
 """The longest resource name or principal of an ACL."""
 COMPARISONS_MAX: Final = 1_000_000
@@ -43,8 +44,7 @@ def create_acls(image: MetadataImage, acls: Sequence[Acl]) -> Decision[list[Meta
             _check(image, acl)
             if acl not in image.acls and acl not in added:
                 if len(image.acls) + len(added) >= ACLS_MAX:
-                    fault = f"a cluster can have at most {ACLS_MAX} ACLs: use prefixes"
-                    raise MetadataError(ErrorCode.INVALID_REQUEST, fault)
+                    raise MetadataError(ErrorCode.INVALID_REQUEST, TOO_MANY_ACLS)
                 added[acl] = None
         except MetadataError as error:
             errors.append(error.with_traceback(None))  # it would hold the request
@@ -70,7 +70,7 @@ def delete_acls(image: MetadataImage, filters: Sequence[AclFilter]) -> Decision[
 
 
 def _check(image: MetadataImage, acl: Acl) -> None:
-    fault = _fault(acl)
+    fault = acl_fault(acl)
     if fault is not None:
         raise MetadataError(ErrorCode.INVALID_REQUEST, fault)
     if acl.host != WILDCARD and not _is_plain_address(acl.host):
@@ -78,7 +78,7 @@ def _check(image: MetadataImage, acl: Acl) -> None:
         require_level(image, ADDRESS_RANGES, f"hosts such as {acl.host}")
 
 
-def _fault(acl: Acl) -> str | None:
+def acl_fault(acl: Acl) -> str | None:
     """Return why a new ACL is invalid, or None if it is valid."""
     for name, value, allowed in (
         ("resource_type", acl.resource_type, tuple(AclResourceType)),

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import Final
+from typing import Final, TypeVar
 
 import msgspec
 from msgspec.structs import astuple, replace
@@ -16,6 +16,7 @@ from metadata.settings import broker_definition, topic_definition
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.tiering import URL
 from partitions.client import Client, configs, imports, users
+from partitions.copy import entries, refusals
 from partitions.copy.backup import changes, clients, layout, older_copies, own_credentials
 from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.expiry import deletes_at_once
@@ -44,6 +45,8 @@ from partitions.copy.findings import (
 from partitions.copy.model import (
     SCHEMAS,
     BackupDamaged,
+    ClusterDescription,
+    CopiedGroup,
     CopiedUser,
     CopyFault,
     CopyFaultCause,
@@ -56,6 +59,8 @@ from partitions.copy.model import (
 )
 from partitions.copy.retention import KEEP_EVERYTHING, config_of
 from partitions.registry.state import RegistryState
+
+T = TypeVar("T")
 
 COMPARISONS_MAX: Final = 5
 """At its end, a restore compares the cluster with what it meant to write. It tries up to this many
@@ -139,11 +144,42 @@ class BackupRestore:
         """Return a sentence for each way in which the restored cluster differs from the source."""
         return [str(each) for each in self.findings if each.is_difference]
 
+    @property
+    def written(self) -> ClusterDescription:
+        """Return the plan without the groups, users, quotas and ACLs that the cluster has refused,
+        or of which it has kept its own."""
+        kinds = FindingKind.REFUSED, FindingKind.VALUE_KEPT
+        unwritten = {each.subject for each in self.findings if each.kind in kinds}
+        planned = self.plan.description
+        names = {topic.id: topic.name for topic in planned.topics}
+
+        def things(subject: CopySubject, found: Mapping[str, entries.ClusterEntry[T]]) -> list[T]:
+            if refusals.WHOLE[subject] in unwritten:
+                return []
+            return [each.thing for each in found.values() if each.name not in unwritten]
+
+        def is_written(group: CopiedGroup) -> bool:
+            if not group.offsets:
+                return refusals.of_group_settings(group.name) not in unwritten
+            own = {
+                refusals.of_offset(group.name, names[e.topic_id], e.partition)
+                for e in group.offsets
+            }
+            return refusals.of_offsets(group.name) not in unwritten and not own <= unwritten
+
+        return replace(
+            planned,
+            groups=list(filter(is_written, planned.groups)),
+            users=things(CopySubject.USER, entries.of_users(planned.users)),
+            quotas=things(CopySubject.QUOTA, entries.of_quotas(planned.quotas)),
+            acls=things(CopySubject.ACL, entries.of_acls(planned.acls)),
+        )
+
     async def prepare(self) -> None:
         """Plan the restore, and check it against the cluster without changing anything there."""
         await imports.require(self._client)
         listed = await ClusterTarget(self._client).existing()
-        present = {name: entries for name, (_, entries) in listed.items()}
+        present = {name: own for name, (_, own) in listed.items()}
         await self._make_plan(self._begun_with(await point_keys(self._repository), present))
         plan, choice = self.plan, self._choice
         self._saved = SavedSchemas(self._repository, plan, choice)
@@ -185,6 +221,14 @@ class BackupRestore:
             source, self.target, network=self._client.network, bytes_per_second=rate
         )
 
+    async def validate(self) -> None:
+        """For a dry run, in place of `copy`: add findings about the settings, users, quotas and
+        ACLs that the cluster would refuse or keep."""
+        planned = self.plan.description
+        # `copy` adds these first, so the restoring user's existing password is no difference.
+        others = [each for each in planned.users if each not in self._further_credentials]
+        await self.target.validate(replace(planned, users=others))
+
     async def copy(self) -> list[CopyFault]:
         """Write the schemas, records, group offsets and everything else, and compare the result
         with the plan.
@@ -196,8 +240,9 @@ class BackupRestore:
             await schemas.add(
                 self._client, self.additions, self._schema_differs, self._registry_name
             )
-        credentials = [users.Credential(*astuple(each)) for each in self._further_credentials]
-        await users.import_credentials(self._client, credentials)
+        for name, _, user in entries.of_users(self._further_credentials).values():
+            work = users.import_credentials(self._client, [users.Credential(*astuple(user))])
+            await self.target.state.attempt(name, work)
         faults = (await self.copier.cycle()).faults
         if self.is_opening:
             # The last request of the interrupted run may have taken effect since `prepare`.
@@ -285,8 +330,8 @@ class BackupRestore:
         attempt."""
         choice = self._choice
         wanted = {new or old for old, new in choice.topics.items()}
-        for name, entries in present.items():
-            copy_state = copy_states.decode(copy_states.text_in(entries))
+        for name, own in present.items():
+            copy_state = copy_states.decode(copy_states.text_in(own))
             if (
                 copy_state
                 and copy_state.restore

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
+from typing import Final
 
 from partitions.client import (
     ALL_ERRORS,
@@ -16,6 +17,8 @@ from partitions.client import (
 from partitions.client.groups import progress, resets
 from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.progress import GroupPosition
+from partitions.copy import refusals
+from partitions.copy.cluster.security import refusal
 from partitions.copy.cluster.state import StateWriter
 from partitions.copy.findings import FindingKind, difference
 from partitions.copy.model import CopiedGroup, CopiedOffset, pages
@@ -25,6 +28,11 @@ from partitions.wire import ApiKey
 Offsets = Mapping[TopicPartition, CopiedOffset]
 Positions = dict[TopicPartition, GroupPosition]
 
+_OF_ONE_PARTITION: Final = (
+    ErrorCode.OFFSET_METADATA_TOO_LARGE,
+    ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+)
+
 
 async def positions_of(client: Client, group: CopiedGroup) -> Positions:
     """Return the offsets that the cluster has for the group with this name and type."""
@@ -33,17 +41,19 @@ async def positions_of(client: Client, group: CopiedGroup) -> Positions:
     )
 
 
-async def commit(client: Client, group: CopiedGroup, changes: Positions) -> None:
+async def commit(
+    client: Client, group: CopiedGroup, changes: Positions
+) -> dict[TopicPartition, ClientError]:
     """Commit offsets for a consumer group, or set a share group's start offsets. The group must
-    have no members."""
+    have no members.
 
-    async def attempt() -> None:
+    Returns the errors that concern single partitions, and raises any other.
+    """
+
+    async def attempt() -> dict[TopicPartition, ClientError]:
         plain = {partition: each.offset for partition, each in changes.items()}
-        codes: Collection[int]
         if group.is_share:
-            codes = (
-                await resets.set_offsets(client, group.name, GroupProtocol.SHARE, plain)
-            ).values()
+            codes = await resets.set_offsets(client, group.name, GroupProtocol.SHARE, plain)
         else:
             request = offsets.commit_request(group.name, plain)
             for topic in request.topics:
@@ -58,15 +68,24 @@ async def commit(client: Client, group: CopiedGroup, changes: Positions) -> None
                 accept=ALL_ERRORS,
                 idempotent=True,
             )
-            codes = [part.error_code for topic in response.topics for part in topic.partitions]
-        for code in filter(None, codes):
+            codes = {
+                TopicPartition(topic.name, part.partition_index): part.error_code
+                for topic in response.topics
+                for part in topic.partitions
+            }
+        refused = {}
+        for partition, code in codes.items():
+            if not code:
+                continue
             # The coordinator's broker may not know a new topic yet.
             is_late = code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             told = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if is_late else code
-            raise ClientError.of(told, api=ApiKey.OFFSET_COMMIT)
+            refused[partition] = ClientError.of(told, api=ApiKey.OFFSET_COMMIT)
+            if code not in _OF_ONE_PARTITION:
+                raise refused[partition]
+        return refused
 
-    if changes:
-        await client.retrying(attempt, idempotent=True)
+    return await client.retrying(attempt, idempotent=True) if changes else {}
 
 
 class GroupWriter:
@@ -91,7 +110,7 @@ class GroupWriter:
         for some in pages(changed):
             works = {
                 group.name: self._state.attempt(
-                    f"the offsets of group {group.name}", self._write(group, own)
+                    refusals.of_offsets(group.name), self._write(group, own)
                 )
                 for group, own in some
             }
@@ -99,7 +118,19 @@ class GroupWriter:
 
     async def _write(self, group: CopiedGroup, wanted: Offsets) -> None:
         await self._update(group, wanted)
-        self._written[group.name] = wanted
+        # Refused offsets are tried again in the next cycle.
+        self._written[group.name] = {
+            partition: each
+            for partition, each in wanted.items()
+            if refusals.of_offset(group.name, *partition) not in self._state.refusals
+        }
+
+    async def _commit(self, group: CopiedGroup, changes: Positions) -> list[TopicPartition]:
+        """Commit offsets, report those that are refused, and return the other partitions."""
+        refused = await commit(self._client, group, changes)
+        for partition, error in refused.items():
+            self._state.refused(refusal(refusals.of_offset(group.name, *partition), error))
+        return [partition for partition in changes if partition not in refused]
 
     async def _update(self, group: CopiedGroup, wanted: Offsets) -> None:
         present, changes = await positions_of(self._client, group), {}
@@ -112,4 +143,4 @@ class GroupWriter:
                 self._state.differs(
                     difference(FindingKind.OFFSET_KEPT, group.name, where=where, **facts)
                 )
-        await commit(self._client, group, changes)
+        await self._commit(group, changes)

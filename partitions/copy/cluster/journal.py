@@ -65,6 +65,9 @@ cannot export which of the topic's records were already delivered."""
 SELECTIONS: Final = "selections"
 """The section of a mirror's journal that records which topics mirrors were started for. It maps the
 JSON of a command's `--topic` patterns to its `--exclude` patterns."""
+REFUSALS: Final = "refusals"
+"""The section of a mirror's journal that has a sentence about each thing that the target refused in
+the last cycle, so that a status report can give the reason."""
 INHERITED: Final = "inherited"
 """The section of a mirror's journal that tracks the upgrade from a release which kept no journal.
 

@@ -3,10 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from typing import Final
 
 from metadata.settings import TOPIC_CONFIGS, ConfigDef
 from metadata.settings.errors import InvalidConfig
 from partitions.copy.model import SourceTopic
+
+THROTTLED_REPLICAS: Final = (
+    "leader.replication.throttled.replicas",
+    "follower.replication.throttled.replicas",
+)
+"""The settings that Kafka's reassignments leave behind. They name the source's brokers, so a copy
+without them is complete."""
 
 
 def follows_source(name: str) -> bool:

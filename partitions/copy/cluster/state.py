@@ -33,26 +33,16 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
 from typing import Final, TypeVar
 
-from msgspec.structs import astuple
-
-from metadata.cluster.acls import Acl, AclFilter
 from metadata.settings import ConfigDef, broker_definition
 from metadata.settings.table import group_definition
-from partitions import wire
-from partitions.client import (
-    CONTROLLER,
-    Client,
-    ClientError,
-    configs,
-    users,
-)
-from partitions.client.acls import create_request, delete_request
-from partitions.client.configs import ConfigOwnerType
-from partitions.copy import entries
+from partitions.client import Client, ClientError, configs, users
+from partitions.client.configs import AlterConfigOperation, ConfigOwnerType
+from partitions.copy import entries, refusals
 from partitions.copy.cluster import describing, settings
-from partitions.copy.cluster.journal import INHERITED, MirrorJournal
+from partitions.copy.cluster.journal import INHERITED, REFUSALS, MirrorJournal
+from partitions.copy.cluster.security import SecurityWriter, refusal
 from partitions.copy.entries import ClusterEntry
-from partitions.copy.findings import CopyFinding, FindingKind, difference
+from partitions.copy.findings import CopyFinding, FindingKind, difference, notice
 from partitions.copy.in_use import InUse
 from partitions.copy.model import (
     AclBinding,
@@ -60,12 +50,12 @@ from partitions.copy.model import (
     CopiedUser,
     CopySubject,
     Quota,
-    pages,
 )
 from partitions.errors import ErrorCode
 
 T = TypeVar("T")
 Setting = ClusterEntry[tuple[str, str]]
+AclEntry = ClusterEntry[AclBinding]
 
 HAS_MEMBERS: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.NON_EMPTY_GROUP)
 
@@ -96,9 +86,11 @@ class StateWriter:
         which settings, ACLs, quotas and users must stay as they are.
         """
         self.differs = differs
-        self.refusals = 0
-        """The number of changes that the target cluster has refused, not counting those refused
-        because a consumer or share group has active members."""
+        self.refusals: dict[str, str] = {}
+        """The `Refusals` of the present cycle, except those because a group has members."""
+        self.validate_only = False
+        """Whether nothing is changed, and only the differences are reported."""
+        self._recorded_refusals: list[str] | None = None
         self._client = client
         self._journal = journal
         self._acting = acting
@@ -110,18 +102,42 @@ class StateWriter:
         The next write then reads the target again, even if the source has not changed."""
         self._written = {}
 
-    async def attempt(self, what: str, work: Awaitable[None]) -> None:
-        """Await `work`, a request that changes the target cluster. If the cluster definitely
-        refuses it, record a message that `what` was not copied. Retriable errors and unknown
-        outcomes are raised."""
+    async def attempt(self, what: str, work: Awaitable[None]) -> bool:
+        """Await `work`, a request that changes the target cluster, and return whether it was
+        accepted.
+
+        If the cluster definitely refuses it, report that `what` was not copied. Retriable errors
+        and unknown outcomes are raised.
+        """
         try:
             await work
         except ClientError as error:
             if error.retriable or error.unknown:
                 raise
-            self.refusals += error.code not in HAS_MEMBERS
-            why = "it has members here" if error.code in HAS_MEMBERS else error.reason
-            self.differs(difference(FindingKind.REFUSED, what, reason=why, code=error.code.name))
+            if error.code in HAS_MEMBERS:
+                self.differs(refusal(what, ClientError.of(error.code, "it has members here")))
+            else:
+                self.refused(refusal(what, error))
+            return False
+        return True
+
+    def refused(self, finding: CopyFinding) -> None:
+        """Report that the target has refused a change of the finding's subject."""
+        self.refusals[finding.subject] = str(finding)
+        self.differs(finding)
+
+    async def record_refusals(self) -> None:
+        """Store the cycle's refusals in a mirror's journal, in place of the earlier ones.
+
+        Those of other mirrors are only dropped at the start, and they record them again.
+        """
+        assert self._journal is not None
+        earlier = self._recorded_refusals
+        if earlier is None:
+            earlier = list(self._journal.section(REFUSALS))
+        current = {name: [text] for name, text in self.refusals.items()}
+        await self._record(REFUSALS, {**dict.fromkeys(earlier), **current})
+        self._recorded_refusals = list(current)
 
     async def _reconcile(
         self,
@@ -172,13 +188,13 @@ class StateWriter:
         # Step 3: claim the old and the new value, and only then write.
         claims = {key: [present.get(key, new).value, new.value] for key, new in changes.items()}
         await self._record(subject, claims)
-        refusals = self.refusals
         await write(list(changes.values()), removals)
         if self._journal and (claims or revoked):  # Another copier may have changed the claims.
             await self._journal.catch_up()
-        # After a refusal it is unknown which values the target has, so all claims stay.
-        if self.refusals != refusals:
-            return
+        # A refused entry keeps its claims, and the next cycle tries it again.
+        known = {**present, **wanted}
+        refused = {key for key, each in known.items() if refusals.of_entry(each) in self.refusals}
+        revoked = [key for key in revoked if key not in refused]
         dropped = {key: made.get(key, []) for key in revoked}
         # Step 4: narrow each claim to the written value, and drop those of removed keys. From now
         # on, the former value or its absence would be the operator's doing. A former password stays
@@ -186,7 +202,7 @@ class StateWriter:
         settled = {
             key: [entry.value]
             for key, entry in wanted.items()
-            if (own := made.get(key)) and entry.value in own
+            if key not in refused and (own := made.get(key)) and entry.value in own
             if (own == claims[key] if key in claims else key in equal)
             if subject is not CopySubject.USER or len({*own}) == 1
         }
@@ -196,7 +212,7 @@ class StateWriter:
         present = await read() if dropped else {}
         back = {k: own for k, own in dropped.items() if k in present and present[k].value in own}
         await self._record(subject, back)
-        if not back:
+        if not back and not refused:
             self._written[subject] = wanted
 
     async def _kept(
@@ -272,10 +288,14 @@ class StateWriter:
     ) -> dict[str, str]:
         """Return the settings of `what` that may be copied, and report the others."""
 
-        def left_out(reason: str) -> None:
-            self.differs(difference(FindingKind.SETTING_LEFT_OUT, what, reason=reason))
-
-        return settings.accepted(given, definition, self._acting, left_out)
+        kept: dict[str, str] = {}
+        for name, value in sorted(given.items()):
+            reasons: list[str] = []
+            kept |= settings.accepted({name: value}, definition, self._acting, reasons.append)
+            report = notice if name in settings.THROTTLED_REPLICAS else difference
+            for reason in reasons:
+                self.differs(report(FindingKind.SETTING_LEFT_OUT, what, reason=reason))
+        return kept
 
     async def _write_settings(
         self, kind: ConfigOwnerType, changes: list[Setting], removals: list[Setting]
@@ -283,21 +303,27 @@ class StateWriter:
         """Apply changes and removals of group or cluster-wide settings in the target cluster. All
         settings of one group go in one request, because they depend on each other. Cluster-wide
         settings are sent one by one."""
-        values = {each.thing: each.value for each in changes} | dict.fromkeys(
-            [each.thing for each in removals]
-        )
-        requests: dict[tuple[str, str], dict[str, str | None]] = {}
-        for (group, key), value in values.items():
-            what = f"the settings of group {group}" if group else f"cluster: {key}"
-            requests.setdefault((what, group), {})[key] = value
-        for (what, group), own in requests.items():
-            await self.attempt(what, configs.alter(self._client, kind, {group: own}))
+        requests: dict[tuple[str, str], list[tuple[str, AlterConfigOperation, str | None]]] = {}
+        for each in changes:
+            group, key = each.thing
+            edit = key, AlterConfigOperation.SET, each.value
+            requests.setdefault((refusals.of_entry(each), group), []).append(edit)
+        for each in removals:
+            group, key = each.thing
+            removal = key, AlterConfigOperation.UNSET, None
+            requests.setdefault((refusals.of_entry(each), group), []).append(removal)
+        for (what, group), edits in requests.items():
+            work = configs.edit(
+                self._client, kind, {group: edits}, validate_only=self.validate_only
+            )
+            await self.attempt(what, work)
 
     # --- security
 
     async def security(self, source: ClusterDescription) -> None:
         """Write the source's users, quotas and ACLs."""
         client = self._client
+        present_acls: dict[str, AclEntry] = {}
 
         async def read_users() -> dict[str, ClusterEntry[CopiedUser]]:
             return entries.of_users(
@@ -307,55 +333,22 @@ class StateWriter:
         async def read_quotas() -> dict[str, ClusterEntry[Quota]]:
             return entries.of_quotas(await describing.quotas(client))
 
-        async def read_acls() -> dict[str, ClusterEntry[AclBinding]]:
-            return entries.of_acls(await describing.list_acls(client))
+        async def read_acls() -> dict[str, AclEntry]:
+            nonlocal present_acls
+            present_acls = entries.of_acls(await describing.list_acls(client))
+            return present_acls
+
+        writer = SecurityWriter(client, self.refused, validate_only=self.validate_only)
+
+        async def write_acls(changes: list[AclEntry], removals: list[AclEntry]) -> None:
+            await writer.acls(changes, removals, present_acls.values())
 
         wanted_users = entries.of_users(source.users)
-        work = self._reconcile(
-            source, CopySubject.USER, wanted_users, read_users, self._write_users
-        )
-        await self.attempt("the users", work)
+        work = self._reconcile(source, CopySubject.USER, wanted_users, read_users, writer.users)
+        await self.attempt(refusals.WHOLE[CopySubject.USER], work)
         quotas = entries.of_quotas(source.quotas)
-        work = self._reconcile(source, CopySubject.QUOTA, quotas, read_quotas, self._write_quotas)
-        await self.attempt("the quotas", work)
+        work = self._reconcile(source, CopySubject.QUOTA, quotas, read_quotas, writer.quotas)
+        await self.attempt(refusals.WHOLE[CopySubject.QUOTA], work)
         acls = entries.of_acls(source.acls)
-        work = self._reconcile(source, CopySubject.ACL, acls, read_acls, self._write_acls)
-        await self.attempt("the ACLs", work)
-
-    async def _write_users(
-        self, changes: list[ClusterEntry[CopiedUser]], removals: list[ClusterEntry[CopiedUser]]
-    ) -> None:
-        credentials = [users.Credential(*astuple(each.thing)) for each in changes]
-        await users.import_credentials(self._client, credentials)
-        schema = wire.alter_user_scram_credentials
-        for _, _, user in removals:  # a request may name a user only once
-            deletion = schema.ScramCredentialDeletion(name=user.user, mechanism=user.mechanism)
-            request = schema.AlterUserScramCredentialsRequest(deletions=[deletion])
-            await self._client.request(
-                CONTROLLER, request, accept=[ErrorCode.RESOURCE_NOT_FOUND], idempotent=True
-            )
-
-    async def _write_quotas(
-        self, changes: list[ClusterEntry[Quota]], removals: list[ClusterEntry[Quota]]
-    ) -> None:
-        schema = wire.alter_client_quotas
-        for removes, quotas in (False, changes), (True, removals):
-            for _, _, quota in quotas:
-                entry = schema.RequestEntryData(
-                    entity=[
-                        schema.EntityData(entity_type=k, entity_name=n) for k, n in quota.entity
-                    ],
-                    ops=[schema.OpData(key=quota.name, value=quota.value, remove=removes)],
-                )
-                request = schema.AlterClientQuotasRequest(entries=[entry])
-                await self._client.request(CONTROLLER, request, idempotent=True)
-
-    async def _write_acls(
-        self, changes: list[ClusterEntry[AclBinding]], removals: list[ClusterEntry[AclBinding]]
-    ) -> None:
-        for some in pages([each.thing for each in changes]):
-            creation = create_request([Acl(*astuple(acl)) for acl in some])
-            await self._client.request(CONTROLLER, creation, idempotent=True)
-        for some in pages([each.thing for each in removals]):
-            deletion = delete_request([AclFilter(*astuple(acl)) for acl in some])
-            await self._client.request(CONTROLLER, deletion, idempotent=True)
+        work = self._reconcile(source, CopySubject.ACL, acls, read_acls, write_acls)
+        await self.attempt(refusals.WHOLE[CopySubject.ACL], work)

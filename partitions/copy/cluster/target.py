@@ -28,11 +28,13 @@ from partitions.client import (
     topics,
 )
 from partitions.client.configs import ConfigOwnerType
+from partitions.copy import refusals
 from partitions.copy.batches import read_chunk
 from partitions.copy.cluster import copy_states, delay_topics, describing, settings
 from partitions.copy.cluster.copy_states import CopyState, RestoreScope
 from partitions.copy.cluster.groups import GroupWriter, Offsets
 from partitions.copy.cluster.journal import MirrorJournal
+from partitions.copy.cluster.security import refusal
 from partitions.copy.cluster.state import StateWriter
 from partitions.copy.comparison import CopyComparison, compare
 from partitions.copy.findings import CopyFinding, FindingKind, difference
@@ -114,7 +116,7 @@ class ClusterTarget:
         """Record a way in which the target differs from the source."""
         if isinstance(found, str):
             found = difference(FindingKind.UNEQUAL, text=found)
-        self.differences[str(found)] = found
+        self.differences.setdefault(str(found), found)
 
     def copy_state(self, source: ClusterDescription, topic: SourceTopic) -> CopyState:
         """Return the marker for the copy of `topic`, which is stored in its setting
@@ -139,7 +141,16 @@ class ClusterTarget:
         return compare(
             source,
             await describing.describe_cluster(self._client, names.__contains__, with_users=True),
+            refused=self.state.refusals,
         )
+
+    async def validate(self, source: ClusterDescription) -> None:
+        """Report the settings, users, quotas and ACLs that a copy would not write, without changing
+        anything. This target cannot write them afterwards."""
+        self.state.validate_only = True
+        await self._write_cluster_settings(source, await self.existing())
+        await self.state.group_settings(source)
+        await self.state.security(source)
 
     # --- topics
 
@@ -187,14 +198,13 @@ class ClusterTarget:
         """
         await imports.require(self._client)
         present = await self.existing()
-        others = [name for name, (_, own) in present.items() if self._is_other(source, own)]
-        await self.state.cluster_settings(source, has_others=bool({*others} - {source.registry}))
+        await self._write_cluster_settings(source, present)
         defaults, brokers = await self.defaults()
         refused: dict[str, CopyFaultCause] = {}
         absent = [topic for topic in source.topics if topic.name not in present]
         for topic in absent:
             if cause := await self.create(source, topic, defaults, brokers):
-                refused[topic.id] = cause
+                refused[topic.id] = self._refused(topic, cause.text)
         if absent:
             present = await self.existing()
         self._topics, self._delay_topics = {}, set()
@@ -205,14 +215,43 @@ class ClusterTarget:
                 refused[topic.id] = CopyFaultCause(
                     CopyFaultKind.UNAVAILABLE, 0, -1, "it is not created yet"
                 )
-            elif cause := self.obstacle(source, topic, present[topic.name][1]):
+                continue
+            listed, entries = present[topic.name]
+            if cause := self.obstacle(source, topic, entries) or await self._grow(topic, listed):
                 refused[topic.id] = cause
             else:
-                await self._adopt(topic, *present[topic.name], defaults, positions)
+                await self._adopt(topic, listed, entries, defaults, positions)
         if self._client.network.now_s() >= self._recheck_s:
             await self._recheck(positions)
-        await self._find(positions)
+        for topic_id, error in (await self._find(positions)).items():
+            topic = self._topics.pop(topic_id)
+            refused[topic_id] = self._refused(topic, f"it cannot be written: {error}")
         return refused
+
+    async def _write_cluster_settings(
+        self,
+        source: ClusterDescription,
+        present: Mapping[str, tuple[describing.Listed, describing.Entries]],
+    ) -> None:
+        others = [name for name, (_, own) in present.items() if self._is_other(source, own)]
+        await self.state.cluster_settings(source, has_others=bool({*others} - {source.registry}))
+
+    def _refused(self, topic: SourceTopic, text: str) -> CopyFaultCause:
+        """Note that the cluster has refused a topic, which the next cycle tries again."""
+        self.state.refusals[refusals.of_topic(topic.name)] = f"{topic.name}: {text}"
+        return CopyFaultCause(CopyFaultKind.UNAVAILABLE, 0, -1, text)
+
+    async def _grow(self, topic: SourceTopic, listed: describing.Listed) -> CopyFaultCause | None:
+        """Add the partitions that a topic's copy lacks, or return why that is refused."""
+        if len(listed.partitions) < len(topic.partitions):
+            try:
+                await topics.grow(self._client, topic.name, len(topic.partitions))
+            except ClientError as error:
+                if error.retriable or error.unknown:
+                    raise
+                if error.code is not ErrorCode.INVALID_PARTITIONS:  # it has them already
+                    return self._refused(topic, f"it cannot get more partitions: {error.reason}")
+        return None
 
     def _is_other(self, source: ClusterDescription, entries: describing.Entries) -> bool:
         """Return whether the target's topic with the settings `entries` is not part of this mirror
@@ -318,19 +357,13 @@ class ClusterTarget:
         defaults: Mapping[str, str],
         positions: dict[SourcePartition, CopyPosition],
     ) -> None:
-        """Update an existing topic in the target cluster, so that it has the number of partitions
-        and the settings that the source's `topic` has now."""
+        """Update an existing topic in the target cluster, so that it has the settings that the
+        source's `topic` has now."""
         if self._ids.get(topic.id) != listed.topic_id:  # a copy that was deleted begins again
             self._ids[topic.id] = listed.topic_id
             for partition, _ in topic.spans():
                 positions.pop(partition, None)
                 self._delay_states.pop(partition, None)
-        if len(listed.partitions) < len(topic.partitions):
-            try:
-                await topics.grow(self._client, topic.name, len(topic.partitions))
-            except ClientError as error:
-                if error.code is not ErrorCode.INVALID_PARTITIONS:  # it has them already
-                    raise
         wanted = self.settings_of(topic, defaults)
         own = describing.values_of(entries, ConfigSource.DYNAMIC_TOPIC)
         changes = {
@@ -338,9 +371,9 @@ class ClusterTarget:
             for key in sorted({*own, *wanted})
             if own.get(key) != wanted.get(key) and (key in wanted or settings.follows_source(key))
         }
-        refusals = self.state.refusals
         await self._change_settings(topic, own, changes)
-        if topic.delay_target and (DELAY_TARGET in own or self.state.refusals == refusals):
+        is_refused = refusals.of_topic_settings(topic.name) in self.state.refusals
+        if topic.delay_target and (DELAY_TARGET in own or not is_refused):
             self._delay_topics.add(topic.id)
         self._topics[topic.id] = topic
 
@@ -359,10 +392,8 @@ class ClusterTarget:
     async def _alter(self, topic: SourceTopic, changes: Mapping[str, str | None]) -> bool:
         """Change the settings of a topic's copy, and return whether the cluster accepted the
         changes."""
-        refusals = self.state.refusals
         change = configs.alter(self._client, ConfigOwnerType.TOPIC, {topic.name: changes})
-        await self.state.attempt(f"the settings of topic {topic.name}", change)
-        return self.state.refusals == refusals
+        return await self.state.attempt(refusals.of_topic_settings(topic.name), change)
 
     async def _recheck(self, positions: dict[SourcePartition, CopyPosition]) -> None:
         """Discard what is cached about the target cluster, and remove each entry of `positions`
@@ -382,17 +413,39 @@ class ClusterTarget:
                     del positions[partition]
         self._recheck_s = self._client.network.now_s() + RECHECK_S
 
-    async def _find(self, positions: dict[SourcePartition, CopyPosition]) -> None:
+    async def _find(self, positions: dict[SourcePartition, CopyPosition]) -> dict[str, ClientError]:
         """Add to `positions` the partitions that it lacks and that the target cluster already has
-        records of. Their end offsets come from the responses to import requests without batches."""
+        records of. Their end offsets come from the responses to import requests without batches.
+
+        Returns the errors of the topics that a mirror may not write, by id.
+        """
         partitions = [p for t in self._topics.values() for p, _ in t.spans() if p not in positions]
+        all_denied: dict[str, ClientError] = {}
         for some in pages(partitions, 1000):
-            ends = results(await self._append(dict.fromkeys(some, imports.ImportPiece(0, b"", 0))))
+            found = await self._append(dict.fromkeys(some, imports.ImportPiece(0, b"", 0)))
+            ends, denied = self._filled(found)
+            all_denied |= denied
             begun = {partition: filled for partition, filled in ends.items() if filled.end}
             works = {
                 partition: self._position(partition, filled) for partition, filled in begun.items()
             }
             positions |= results(await self._client.gather(works))
+        return all_denied
+
+    def _filled(
+        self, found: Mapping[SourcePartition, imports.Filled | ClientError]
+    ) -> tuple[dict[SourcePartition, imports.Filled], dict[str, ClientError]]:
+        """Split the results of an import from the errors of the topics that a mirror may not write.
+
+        Other errors are raised. So are all of a restore, which cannot finish without the topic.
+        """
+        denied = {
+            partition.topic_id: result
+            for partition, result in found.items()
+            if isinstance(result, ClientError) and self._restore is None
+            if result.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED
+        }
+        return results({p: each for p, each in found.items() if p.topic_id not in denied}), denied
 
     async def _position(self, partition: SourcePartition, filled: imports.Filled) -> CopyPosition:
         return CopyPosition(filled.log_start, filled.end, self._client.network.wall_ms())
@@ -499,7 +552,9 @@ class ClusterTarget:
             if self._starts.get(partition, 0) < span.start <= at.offset
         }
         if trims:
-            results(await self._append(trims))
+            _, denied = self._filled(await self._append(trims))
+            for topic_id, error in denied.items():
+                self.state.refused(refusal(refusals.of_topic(self._topics[topic_id].name), error))
         await self.state.group_settings(source)
         offsets_by_group = [(group, self._offsets(group, positions)) for group in source.groups]
         await self._groups.write(offsets_by_group)

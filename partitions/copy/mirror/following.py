@@ -169,7 +169,7 @@ class MirrorTarget(ClusterTarget):
                 and copy_state.topic_id == topic.id
             ):
                 await self._go_on_if_purged(source, topic)
-        self.state.refusals = 0
+        self.state.refusals.clear()
         refused = await super().begin(source, positions)
         await self.journal.record(COPIES, {id: [self._ids[id].hex()] for id in self._topics})
         await self._record_first_ends(positions)
@@ -519,7 +519,8 @@ class Mirror(Copier):
             if fault.partition is not None:
                 await self.target.stop(done.description, topic_id, fault)
                 del self.stopped[topic_id]
-        self.progress.refused_changes = self.target.state.refusals
+        self.progress.refused_changes = len(self.target.state.refusals)
+        await self.target.state.record_refusals()
         ids, journal = (
             {topic.name: topic.id for topic in done.description.topics},
             self.target.journal,

@@ -131,9 +131,9 @@ class GroupFollower(GroupWriter):
         # mistaken for the group's own after a crash.
         await self._journal.record(OFFSETS, claims)
         changes = await _unless_moved(self._client, group, changes, present)
-        await commit(self._client, group, changes)
+        committed = await self._commit(group, changes)
         # From now on, a commit of the former offset is the group's own.
-        written = [_key(group, wanted[partition]) for partition in changes]
+        written = [_key(group, wanted[partition]) for partition in committed]
         await self._journal.record(OFFSETS, {k: [claims[k][0], claims[k][-1]] for k in written})
 
     async def _implied(
@@ -287,7 +287,9 @@ async def renew(client: Client, topics: Collection[str]) -> None:
 
     async def of_group(group: CopiedGroup) -> None:
         present = await positions_of(client, group)
-        await commit(client, group, {p: at for p, at in present.items() if p.topic in topics})
+        own = {p: at for p, at in present.items() if p.topic in topics}
+        for error in (await commit(client, group, own)).values():
+            raise error
 
     positions = (await describing.group_positions(client)).complete()
     for some in pages([name for name, is_share in positions if not is_share]):

@@ -15,7 +15,14 @@ from partitions.client import Client, ClientError, TopicPartition, offsets
 from partitions.copy.cluster import copy_states, registry_topic
 from partitions.copy.cluster.copy_states import CopyState
 from partitions.copy.cluster.describing import HIDDEN_GROUPS, describe_cluster, hidden, user_names
-from partitions.copy.cluster.journal import COPIES, PROMOTED, PURGED, SELECTIONS, MirrorJournal
+from partitions.copy.cluster.journal import (
+    COPIES,
+    PROMOTED,
+    PURGED,
+    REFUSALS,
+    SELECTIONS,
+    MirrorJournal,
+)
 from partitions.copy.comparison import (
     ComparisonFinding,
     CopyComparison,
@@ -239,7 +246,9 @@ class _Audit:
             followed = {key: value for key, value in topic.settings.items() if key not in kept}
             topics.append(replace(topic, settings=followed))
         made = {subject: journal.section(subject) for subject in CopySubject}
-        return findings + compare(replace(there, topics=topics), here, made, in_use).findings
+        refused = {name: " ".join(texts) for name, texts in journal.section(REFUSALS).items()}
+        comparison = compare(replace(there, topics=topics), here, made, in_use, refused)
+        return findings + comparison.findings
 
     def _as_asked_for(self, there: ClusterDescription) -> ClusterDescription:
         """Return the source's description, with the topics that were never meant to be mirrored
