@@ -13,6 +13,11 @@ from partitions.copy.model import DELIVERY_COUNTS
 _BETWEEN: Final = "between the recovery points --time {earlier} and --time {later}"
 _MAY_SKIP: Final = "it may skip records; to let it start earlier, which may repeat work: {cures}"
 _SEPARATELY: Final = "restore it separately with {cures}"
+_SCHEMA: Final = "version {version} of subject {subject}"
+_SCHEMA_IS_LATE: Final = (
+    "and its timestamp is after the restored time; it is restored in case clocks differ, so delete "
+    "it if producers must not use it"
+)
 _COMPACTED: Final = (
     "it was not compacted at {time}, and cleanup.policy={policy} keeps only the last record of "
     "each key"
@@ -130,6 +135,8 @@ class FindingKind(Enum):
     )
 
     # --- the time
+    SCHEMA_ADDED = f"{_SCHEMA} was registered {_BETWEEN}, {_SCHEMA_IS_LATE}"
+    SCHEMA_TOO_NEW = f"{_SCHEMA} was registered before the first recovery point, {_SCHEMA_IS_LATE}"
     AS_IT_IS = "{0} takes the newest state as it is"
     BACKUP_ENDS = "the backup only reaches {time}"
     BACKUP_BEGINS = "the first recovery point is of {time}: settings and groups are of that time"

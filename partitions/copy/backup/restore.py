@@ -546,7 +546,7 @@ class BackupRestore:
         backed-up registry's own topic as `whole`.
         """
         if whole and (history := await self._saved.history(whole.id, whole=True)):
-            self.additions.update(history.for_all())
+            self._add_schemas(whole, history.for_all())
         self.additions.check(self._registry)
         for topic in topics:
             history = await self._saved.history(topic.id)
@@ -556,8 +556,12 @@ class BackupRestore:
                 is_within = history.is_within(self._registry)
                 used = set() if is_within else await self._saved.used_by(topic, history)
                 name = self.plan.origins[topic.id].topic.name
-                self.additions.update(history.for_topic(name, topic.name, used))
+                self._add_schemas(topic, history.for_topic(name, topic.name, used))
         self._adds_schemas = bool([*self.additions.lacking(self._registry, self._schema_differs)])
+
+    def _add_schemas(self, topic: SourceTopic, additions: schemas.Additions) -> None:
+        self.additions.update(additions)
+        self._saved.report_added_later(topic.id, additions)
 
     def _schema_differs(self, text: str) -> None:
         self.target.differs(difference(FindingKind.SCHEMA_DIFFERS, schema=text))

@@ -6,6 +6,7 @@ from collections.abc import AsyncGenerator, Iterable
 from contextlib import aclosing
 from functools import partial
 
+from metadata.input.dates import iso
 from partitions.copy.backup import layout
 from partitions.copy.backup.layout import BackupSegment, RecoveryPoint
 from partitions.copy.backup.packed import batched
@@ -14,7 +15,7 @@ from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import read_segment
 from partitions.copy.cluster import registry_topic, schemas
 from partitions.copy.cluster.schemas import RegistryHistory
-from partitions.copy.findings import FindingKind, difference
+from partitions.copy.findings import FindingKind, difference, notice
 from partitions.copy.model import (
     BackupDamaged,
     CopyFaultCause,
@@ -81,6 +82,17 @@ class SavedSchemas:
             if whole or subject in (f"{origin.topic.name}-key", f"{origin.topic.name}-value"):
                 plan.findings.append(difference(FindingKind.SCHEMA_LOST, subject, version=number))
         return history
+
+    def report_added_later(self, topic_id: str, additions: schemas.Additions) -> None:
+        """Name the schemas among a topic's `additions` that may be newer than the restored time."""
+        plan, origin = self._plan, self._plan.origins[topic_id]
+        first_ms = (origin.before or plan.point).description.taken_ms
+        last_ms = origin.latest.description.taken_ms
+        kind, times = FindingKind.SCHEMA_ADDED, {"earlier": iso(first_ms), "later": iso(last_ms)}
+        if self._choice.time_ms is not None and self._choice.time_ms < first_ms:
+            kind, times = FindingKind.SCHEMA_TOO_NEW, {}
+        for each in additions.added_later:
+            plan.findings.append(notice(kind, each.subject, version=each.number, **times))
 
     async def _replay(self, points: list[RecoveryPoint]) -> RegistryHistory:
         """Apply the registry's records of the first point, and then what each later one adds.

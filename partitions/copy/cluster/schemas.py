@@ -41,6 +41,8 @@ class RegistryHistory:
         self.ever: dict[Id, dict[tuple[str, int], SubjectVersion]] = {}
         self.missed: list[tuple[str, int]] = []
         """The subject versions of which only a tombstone was seen, and ignored."""
+        self.added_later: set[tuple[str, int]] = set()
+        """The subject versions that were registered by records applied with `only_adds`."""
 
     def apply(self, record: Record, *, only_adds: bool = False) -> None:
         """Apply one record of the registry's topic. With `only_adds`, it is ignored unless it
@@ -60,6 +62,8 @@ class RegistryHistory:
         self.state.apply(record)
         if subject_version is not None and (version := self.state.version(*subject_version)):
             self.ever.setdefault(_id(version.schema), {})[subject_version] = version
+            if only_adds:
+                self.added_later.add(subject_version)
 
     def is_within(self, state: RegistryState) -> bool:
         """Return whether another schema registry, `state`, has every schema that this one ever had,
@@ -99,8 +103,11 @@ class RegistryHistory:
             if number not in numbers and (number in used or versions[0].schema.guid in used):
                 found += [each for each in versions if each.subject in subjects] or versions[:1]
         renamed = [replace(v, subject=subjects.get(v.subject, v.subject)) for v in found]
+        referred = self._referred(found)
+        pairs = zip(found + referred, renamed + referred, strict=True)
         return Additions(
-            versions=renamed + self._referred(found),
+            versions=renamed + referred,
+            added_later=[new for old, new in pairs if self._was_added_later(old)],
             configs={subjects[old]: state.configs[old] for old in subjects if old in state.configs},
         )
 
@@ -108,12 +115,17 @@ class RegistryHistory:
         """Return all subject versions, compatibility settings, modes and reserved ids that this
         schema registry has now, in the form in which a restore adds them to another registry."""
         state = self.state
+        versions = [each for own in state.subjects.values() for each in own.values()]
         return Additions(
-            versions=[each for own in state.subjects.values() for each in own.values()],
+            versions=versions,
+            added_later=list(filter(self._was_added_later, versions)),
             configs=dict(state.configs),
             modes=dict(state.modes),
             max_ids={name: context.max_id for name, context in state.contexts.items()},
         )
+
+    def _was_added_later(self, version: SubjectVersion) -> bool:
+        return (version.subject, version.number) in self.added_later
 
     def _referred(self, versions: list[SubjectVersion]) -> list[SubjectVersion]:
         known = {
@@ -175,11 +187,14 @@ class Additions:
     max_ids: dict[str, int] = field(default_factory=dict)
     """Maps a registry context to the highest schema id that is reserved, and must not be given to a
     new schema."""
+    added_later: list[SubjectVersion] = field(default_factory=list)
+    """Those of the `versions` whose timestamps are after the time of the restore."""
 
     def update(self, other: Additions) -> None:
         """Add the subject versions, compatibility settings, modes and reserved ids of `other` to
         those that are to be written to the schema registry."""
         self.versions += other.versions
+        self.added_later += other.added_later
         self.configs |= other.configs
         self.modes |= other.modes
         self.max_ids |= other.max_ids

@@ -63,6 +63,7 @@ BROKERS = {
     "share.coordinator.state.topic.num.partitions": "1",
 }
 ROUTINE = {
+    FindingKind.SCHEMA_ADDED,
     FindingKind.BACKUP_ENDS,
     FindingKind.BACKUP_BEGINS,
     FindingKind.COUNTS_RESTART,

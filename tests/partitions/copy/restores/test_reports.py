@@ -279,7 +279,30 @@ def test_a_time_has_the_schemas_that_a_fresh_copy_has_lost(deleted, chosen):
         done = await site.restore(time_ms=time_ms, topics=chosen)
         found = (await schemas.read_registry(site.new)).subjects["t-value"]
         assert sorted(found) == [1, 2][: 3 - deleted]
-        assert [each.kind for each in done.findings] == [FindingKind.SCHEMA_LOST] * (deleted == 2)
+        kinds = [each.kind for each in done.findings if each.subject == "t-value"]
+        assert kinds == [FindingKind.SCHEMA_LOST] * (deleted == 2)
+
+    tell(story)
+
+
+@pytest.mark.parametrize(
+    ("chosen", "subjects"), [({}, ["other-value", "t-value"]), ({"t": "new"}, ["new-value"])]
+)
+def test_a_time_names_the_restored_schemas_that_were_registered_after_it(chosen, subjects):
+    async def story(site):
+        await site.topic("t")
+        await site.register("t-value", 1, 1, '"int"')
+        before = await point(site)
+        await site.register("t-value", 2, 2, '"long"')
+        time_ms = await moment(site)
+        await site.register("t-value", 3, 3, '"float"')
+        await site.register("other-value", 3, 4, '"string"')
+        after = await point(site)
+        done = await site.restore(time_ms=time_ms, topics=chosen)
+        assert done.differences == []
+        assert sorted(each.subject for each in done.findings) == subjects
+        for text in map(str, done.findings):
+            assert text.startswith("version 3 of") and f"{before} and {after}" in text
 
     tell(story)
 
