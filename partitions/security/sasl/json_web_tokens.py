@@ -146,10 +146,30 @@ def _decoded(text: bytes) -> bytes:
     return b64decode(text + b"=" * (-len(text) % 4), b"-_", validate=True)
 
 
+def _parts(token: bytes) -> tuple[Any, bytes, bytes]:
+    """Return a token's parsed header, its body and its signature. Raise SaslFailed if it has
+    another form."""
+    try:
+        head, body, signature = map(_decoded, token.split(b"."))
+        return json.loads(head), body, signature
+    except (ValueError, RecursionError):
+        reason = "the token is not a signed JWT: opaque and encrypted tokens cannot be checked"
+        raise SaslFailed(reason) from None
+
+
+def unverified_claims(token: bytes) -> dict[str, Any] | None:
+    """Return what a token claims, or None if it is not a JWT. The signature is not verified, so
+    this is only for the token's holder."""
+    try:
+        claims = json.loads(_parts(token)[1])
+    except (SaslFailed, ValueError, RecursionError):
+        return None
+    return claims if isinstance(claims, dict) else None
+
+
 def signed_claims(token: bytes, keys: IssuerKeys) -> dict[str, Any]:
     """Verify the token's signature, and return its claims, which are not validated yet."""
-    head, body, signature = map(_decoded, token.split(b"."))
-    header = json.loads(head)
+    header, body, signature = _parts(token)
     if not isinstance(header, dict) or header.get("alg") not in ALGORITHMS:
         raise SaslFailed("the token is invalid: it has no asymmetric signature of a known kind")
     if "crit" in header:

@@ -112,6 +112,12 @@ def test_signatures_that_are_not_accepted(keys: IssuerKeys) -> None:
             authenticate(keys, each)
 
 
+@pytest.mark.parametrize("token", [b"2YotnFZFEjr1zCsicMWpAA", b"ya29.a0Af.x~", b"e30..aa.bb.cc"])
+def test_a_token_that_is_no_jwt_is_called_so(keys: IssuerKeys, token: bytes) -> None:
+    with pytest.raises(SaslFailed, match="is not a signed JWT"):
+        authenticate(keys, token)
+
+
 def test_before_the_keys_are_known() -> None:
     with pytest.raises(NotReady):
         authenticate(IssuerKeys("https://issuer/keys", 1, 1, 1), signed())
