@@ -78,6 +78,14 @@ def _oidc_options(command: Command) -> Command:
             help=f"A scope to request besides {' and '.join(SCOPES)}, such as offline_access. "
             "May be repeated.",
         ),
+        click.option(
+            "--oidc-parameter",
+            "parameters",
+            metavar="NAME=VALUE",
+            multiple=True,
+            help="A further parameter for the provider's login page, such as prompt=consent or "
+            "audience=kafka. May be repeated.",
+        ),
     ]
 
     def settings(given: dict[str, Any]) -> OidcSettings | None:

@@ -128,7 +128,12 @@ def test_the_console_has_single_sign_on_and_no_credentials_of_the_cluster():
         console:
           enabled: true
           url: https://tools.example:8443/kafka/
-          oidc: {issuer: "https://id.example", clientId: ui, existingSecret: sso, scopes: [a, b]}
+          oidc:
+            issuer: https://id.example
+            clientId: ui
+            existingSecret: sso
+            scopes: [a, b]
+            parameters: [prompt=consent]
     """
     assert "needs console.tlsSecret" in template(values)
     flags = ["--set=console.tlsSecret=web", "--show-only=templates/console.yaml"]
@@ -141,6 +146,7 @@ def test_the_console_has_single_sign_on_and_no_credentials_of_the_cluster():
     assert set(arguments) >= {
         *("--base-path=/kafka", "--allow-host=tools.example", "--oidc-issuer=https://id.example"),
         *("--oidc-client-id=ui", "--oidc-scope=a", "--oidc-scope=b"),
+        "--oidc-parameter=prompt=consent",
         "--oidc-redirect-url=https://tools.example:8443/kafka/oidc/callback",
         "--oidc-client-secret-file=/etc/quorate/oidc/client-secret",
     }

@@ -16,6 +16,7 @@ from starlette.types import Message, Receive, Scope, Send
 
 from cli.servers.console import guards, login
 from cli.servers.console.health import DOWN
+from cli.servers.console.oidc.flow import TokenUnusable
 from cli.servers.console.rendering import FOLDER, Templates, as_json
 from cli.servers.console.routes import ConsoleRoutes, Data, Done, Route, ViewRefused, name_in, url
 from cli.servers.console.sessions import BrowserSession
@@ -101,8 +102,9 @@ class Console:
         try:
             guards.check_origin(request)
             form = await guards.form_of(request) if route.method == "POST" else None
-            session = await self._session(request, route)
-            visit = Visit(site, session, request.query_params, form, request.cookies)
+            cookie = request.cookies.get(_cookie(request), "")
+            session = await self._session(request, route, cookie)
+            visit = Visit(site, session, request.query_params, form, request.cookies, cookie)
             if not route.is_local:
                 await site.check(session)
             names = {name: name_in(text) for name, text in request.path_params.items()}
@@ -116,6 +118,8 @@ class Console:
             status, text = _explained(error)
             title = _TITLES.get(status, "That did not work")
             data = {"error": text, "status": status, "title": title}
+            if isinstance(error, TokenUnusable):
+                data["login_url"] = _login_url(request)
             if isinstance(error, ViewRefused) and error.page is not None:
                 return self._page(request, visit, route.template, {**error.page, **data}, status)
             return self._page(request, visit, "error.html", data, status)
@@ -124,7 +128,7 @@ class Console:
 
     # --- sessions
 
-    async def _session(self, request: Request, route: Route) -> BrowserSession:
+    async def _session(self, request: Request, route: Route, cookie: str) -> BrowserSession:
         """Return the cookie's session, or a new one for the Authorization header that programs
         send.
 
@@ -133,7 +137,7 @@ class Console:
         site, logins = self._site, self._site.logins
         if route.is_public:
             return site.session(logins.anonymous)
-        session = site.sessions.find(request.cookies.get(_cookie(request), ""), site.now_s())
+        session = site.sessions.find(cookie, site.now_s())
         if session is None:
             return site.session(await logins.of_header(request.headers.get("authorization")))
         if LIVE not in request.headers:
@@ -153,11 +157,7 @@ class Console:
     def _to_login(self, request: Request, reason: str) -> Response:
         if _wants_json(request) or request.method == "POST" or LIVE in request.headers:
             return _json({"error": reason, "status": 401}, 401)
-        query = request.scope["query_string"].decode("latin-1")
-        back = request.scope["path"] + (f"?{query}" if query else "")
-        return RedirectResponse(
-            self._site.base_path + url("/login", next=None if back == "/" else back), 303
-        )
+        return RedirectResponse(self._site.base_path + _login_url(request), 303)
 
     # --- responses
 
@@ -209,6 +209,14 @@ def _cookie(request: Request) -> str:
     consoles would otherwise overwrite each other's.
     """
     return f"quorate-{request.scope['server'][1]}"
+
+
+def _login_url(request: Request) -> str:
+    """Return the address of the login page, which leads back to a page that the user has opened."""
+    query = request.scope["query_string"].decode("latin-1")
+    back = request.scope["path"] + (f"?{query}" if query else "")
+    is_opened = request.method != "POST" and LIVE not in request.headers
+    return url("/login", next=back if is_opened and back != "/" else None)
 
 
 def _wants_json(request: Request) -> bool:

@@ -72,6 +72,7 @@ class Templates:
             "path": path,
             "token": visit.session.token,
             "user": None if visit.user.authenticator is None else visit.user.name or "token",
+            "principal": visit.session.principal,
             "servers": target.servers,
             "status": None if health is None else advice.status(health, target.servers),
         }

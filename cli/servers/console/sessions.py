@@ -35,6 +35,9 @@ class BrowserSession:
     state: dict[str, Any] = field(default_factory=dict, repr=False)
     oidc: OidcLogin | None = None
     """Set after a login by single sign-on."""
+    principal: str = ""
+    """The name that ACLs have for a user who has logged in with a token, such as `User:alice`. It
+    is empty if the brokers have not told it."""
 
     @property
     def owner(self) -> WebUser | str:

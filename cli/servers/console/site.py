@@ -66,8 +66,8 @@ class Site:
         return self.accounts[user]
 
     async def check(self, session: BrowserSession) -> None:
-        """Raise LoginRefused if the session's login has ended, and ViewRefused while single sign-on
-        has no usable token for it."""
+        """Raise LoginRefused if the session's login has ended, and TokenUnusable while single
+        sign-on has no usable token for it."""
         if self.sign_on is None or session.oidc is None:
             await self.logins.check(session.user)
         else:

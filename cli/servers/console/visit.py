@@ -48,11 +48,14 @@ class Visit:
         query: QueryParams,
         form: QueryParams | None = None,
         cookies: Mapping[str, str] | None = None,
+        session_cookie: str = "",
     ) -> None:
         """Wrap one HTTP request. `form` is the parsed body of a POST request, and None for a GET
         request."""
         self.site, self.session, self.query, self._form = site, session, query, form
         self.cookies = cookies or {}
+        self.session_cookie = session_cookie
+        """The cookie that the browser has sent, even if the page is public or its session over."""
         self.known_health: Health | None = None
         """The result of `health`, cached for the rest of this request."""
 

@@ -94,6 +94,8 @@ console:
     existingSecret: ""
     # Besides openid and profile, such as offline_access.
     scopes: []
+    # Further parameters of a login, each as NAME=VALUE, such as prompt=consent.
+    parameters: []
   # If the provider has a private CA, mount its certificate, and name the file in SSL_CERT_FILE.
   extraEnv: []
   extraVolumes: []

@@ -4,8 +4,10 @@
 - `provider` makes the requests to the identity provider. Only it needs the extra `oidc`.
 - `flow` sends a browser to the provider, and checks what it brings back.
 - `tokens` holds the tokens of one browser session, and refreshes them.
+- `logouts` remembers ID tokens after a logout, until users log out of the provider too.
 - `errors` has the exceptions of all these.
 
-The brokers get the user's access token by OAUTHBEARER, so their ACLs decide. The ID token only
-proves who has logged in, and is then dropped. No token is sent to the browser, or logged.
+The brokers get the user's access token by OAUTHBEARER, so their ACLs decide. The ID token
+proves who has logged in. It is the only token that ever reaches the browser: in the redirect to the
+provider's logout. No token is in a page, or logged.
 """

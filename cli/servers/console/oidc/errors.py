@@ -11,5 +11,13 @@ class ProviderUnavailable(SignOnFailed):
     """The provider does not respond, or is overloaded. A retry may succeed."""
 
 
-class GrantRefused(SignOnFailed):
+class UnknownAttempt(SignOnFailed):
+    """A browser returns from a login that the console is not waiting for."""
+
+
+class RequestRefused(SignOnFailed):
+    """The provider has responded with an OAuth error that may concern only this login."""
+
+
+class GrantRefused(RequestRefused):
     """The code or the refresh token is used, expired or revoked. Only a new login helps."""

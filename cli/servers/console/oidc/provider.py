@@ -6,7 +6,10 @@ brokers fetch keys: without redirects, and with limits on size and time.
 
 from __future__ import annotations
 
+import math
 import re
+import sys
+from collections.abc import Sequence
 from contextlib import suppress
 from http import HTTPStatus
 from http.client import HTTPException
@@ -22,10 +25,20 @@ from authlib.oauth2.rfc7636 import create_s256_code_challenge
 from authlib.oidc.core import CodeIDToken
 from joserfc.errors import JoseError
 
-from cli.servers.console.oidc.errors import GrantRefused, ProviderUnavailable, SignOnFailed
-from cli.servers.console.oidc.settings import SCOPES, ClientSecret, OidcSettings, host_of
+from cli.servers.console.oidc.errors import (
+    GrantRefused,
+    ProviderUnavailable,
+    RequestRefused,
+    SignOnFailed,
+)
+from cli.servers.console.oidc.settings import ClientSecret, OidcSettings, host_of
 from partitions.security.sasl.exchange import SaslFailed
-from partitions.security.sasl.json_web_tokens import TOKEN_BYTES_MAX, IssuerKeys, signed_claims
+from partitions.security.sasl.json_web_tokens import (
+    TOKEN_BYTES_MAX,
+    IssuerKeys,
+    signed_claims,
+    unverified_claims,
+)
 from partitions.server.host.key_sets import fetch
 
 T = TypeVar("T")
@@ -33,6 +46,7 @@ SKEW_S: Final = 60
 """The provider's clock may differ from the console's by this much."""
 ERROR_BYTES_MAX: Final = 65_536
 _BUSY: Final = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
+_OUTAGE_ERRORS: Final = ("server_error", "temporarily_unavailable")
 _Token = Annotated[str, msgspec.Meta(pattern=r"\A[ -~]*\Z", max_length=TOKEN_BYTES_MAX)]
 
 
@@ -56,6 +70,27 @@ class TokenResponse(msgspec.Struct):
     refresh_token: _Token | None = None
     id_token: _Token | None = None
     expires_in: float | None = None
+    scope: str | list[str] | None = None
+    """The standard has the scopes in one string, but some providers send a list."""
+
+    @property
+    def scopes(self) -> list[str]:
+        """Return the scopes that were granted, or none if the provider does not name them."""
+        return self.scope.split() if isinstance(self.scope, str) else self.scope or []
+
+    @property
+    def access_claims(self) -> dict[str, Any] | None:
+        """Return the access token's claims, unverified, or None if it is not a JWT."""
+        return unverified_claims(self.access_token.encode())
+
+    def lifetime_s(self, wall_ms: int) -> float:
+        """Return for how long the access token is valid, or infinity if nothing says so."""
+        if self.expires_in is not None and self.expires_in > 0:
+            return self.expires_in
+        expires_s = (self.access_claims or {}).get("exp")
+        if isinstance(expires_s, int | float) and wall_ms / 1000 < expires_s < sys.float_info.max:
+            return expires_s - wall_ms / 1000
+        return math.inf
 
     def __repr__(self) -> str:
         return "TokenResponse(...)"
@@ -97,26 +132,28 @@ class OpenIdProvider:
     def authorization_url(self, state: str, nonce: str, verifier: str) -> str:
         """Return the URL at which the user logs in."""
         settings = self.settings
-        return prepare_grant_uri(
+        url = prepare_grant_uri(
             self.discover().authorization_endpoint,
             settings.client_id,
             "code",
             settings.redirect_url,
-            list(dict.fromkeys([*SCOPES, *" ".join(settings.scopes).split()])),
+            settings.all_scopes,
             state,
             nonce=nonce,
             code_challenge=create_s256_code_challenge(verifier),
             code_challenge_method="S256",
         )
+        return add_params_to_uri(url, settings.parameter_pairs)
 
-    def logout_url(self) -> str | None:
+    def logout_url(self, id_token: str = "") -> str | None:
         """Return the URL at which users end their session with the provider, without blocking.
 
-        It has no `id_token_hint`, which would put a token into the page.
+        Some providers require the ID token, and others ask for a confirmation without it.
         """
         if self._discovery is None or not (url := self._discovery.end_session_endpoint):
             return None
-        return add_params_to_uri(url, [("client_id", self.settings.client_id)])
+        hint = [("id_token_hint", id_token)] if id_token else []
+        return add_params_to_uri(url, [("client_id", self.settings.client_id), *hint])
 
     def redeem(self, code: str, verifier: str, issuer: str | None) -> TokenResponse:
         """Exchange a code for tokens. `issuer` is the redirect's parameter `iss` (RFC 9207)."""
@@ -130,9 +167,16 @@ class OpenIdProvider:
             )
         )
 
-    def refresh(self, refresh_token: str) -> TokenResponse:
-        """Get a new access token, and from most providers a new refresh token too."""
-        return self._tokens(prepare_token_request("refresh_token", refresh_token=refresh_token))
+    def refresh(self, refresh_token: str, scopes: Sequence[str]) -> TokenResponse:
+        """Get a new access token, and from most providers a new refresh token too.
+
+        The standard makes the scopes optional, but Microsoft Entra takes the audience from them.
+        """
+        return self._tokens(
+            prepare_token_request(
+                "refresh_token", refresh_token=refresh_token, scope=" ".join(scopes)
+            )
+        )
 
     def revoke(self, refresh_token: str) -> None:
         """Invalidate a refresh token, if the provider offers that (RFC 7009)."""
@@ -205,9 +249,13 @@ def _failure(url: str, response: HTTPError) -> SignOnFailed:
     with response, suppress(OSError, HTTPException, SignOnFailed):
         code = _parsed(response.read(ERROR_BYTES_MAX), _Refusal, url).error
     text = f"{url} responds with HTTP status {response.code}" + (f" ({code})" if code else "")
-    if response.code >= HTTPStatus.INTERNAL_SERVER_ERROR or response.code in _BUSY:
+    is_down = response.code >= HTTPStatus.INTERNAL_SERVER_ERROR or response.code in _BUSY
+    if is_down or code in _OUTAGE_ERRORS:
         return ProviderUnavailable(text)
-    return GrantRefused(text) if code == "invalid_grant" else SignOnFailed(text)
+    if code == "invalid_grant":
+        return GrantRefused(text)
+    # A proxy's refusal has no code. Neither it nor a wrong client secret is about one login.
+    return SignOnFailed(text) if code in ("", "invalid_client") else RequestRefused(text)
 
 
 def _parsed(body: bytes, kind: type[T], url: str) -> T:

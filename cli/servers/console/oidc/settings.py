@@ -15,8 +15,14 @@ from raftlog.addresses import is_loopback
 
 START_PATH: Final = "/oidc/start"
 CALLBACK_PATH: Final = "/oidc/callback"
+LOGOUT_PATH: Final = "/oidc/logout"
 SCOPES: Final = ("openid", "profile")
 """These scopes are always requested. `profile` gives the name that pages show."""
+OWN_PARAMETERS: Final = frozenset(
+    {"client_id", "redirect_uri", "scope", "state", "nonce", "response_type", "response_mode"}
+    | {"code_challenge", "code_challenge_method", "request", "request_uri"}
+)
+"""The parameters of a login that the console sets or relies on, or that would override those."""
 
 
 @dataclass(frozen=True)
@@ -28,6 +34,19 @@ class OidcSettings:
     redirect_url: str
     client_secret_file: Path | None = None
     scopes: tuple[str, ...] = ()
+    parameters: tuple[str, ...] = ()
+    """Further parameters of a login at the provider, each as NAME=VALUE."""
+
+    @property
+    def all_scopes(self) -> list[str]:
+        """Return the scopes that a login asks for."""
+        return list(dict.fromkeys([*SCOPES, *" ".join(self.scopes).split()]))
+
+    @property
+    def parameter_pairs(self) -> list[tuple[str, str]]:
+        """Return the name and the value of each further parameter."""
+        parts = [each.partition("=") for each in self.parameters]
+        return [(name, value) for name, _, value in parts]
 
     @property
     def console_url(self) -> str:
@@ -50,6 +69,14 @@ class OidcSettings:
                 f"the path of --oidc-redirect-url must be {base_path}{CALLBACK_PATH}; "
                 f"what comes before {CALLBACK_PATH} is the --base-path"
             )
+        for name, value in self.parameter_pairs:
+            if not (re.fullmatch("[!-~]+", name) and value and value.isprintable()):
+                raise Invalid("--oidc-parameter must be NAME=VALUE, such as prompt=consent")
+            if name in OWN_PARAMETERS:
+                advice = "; use --oidc-scope" if name == "scope" else ""
+                raise Invalid(
+                    f"--oidc-parameter cannot set {name}, which the console decides{advice}"
+                )
 
 
 def host_of(url: str) -> str:

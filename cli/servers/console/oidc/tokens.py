@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import math
 import threading
-from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 import structlog
 
-from cli.servers.console.oidc.errors import GrantRefused, SignOnFailed
+from cli.servers.console.oidc.errors import GrantRefused, RequestRefused, SignOnFailed
 
 if TYPE_CHECKING:
     from cli.servers.console.oidc.provider import OpenIdProvider, TokenResponse
+    from partitions.client import Network
 
 log = structlog.get_logger()
 
@@ -24,25 +23,28 @@ PAUSE_S: Final = 5.0
 
 
 class SessionTokens:
-    """The access token and the refresh token of one login.
+    """The tokens of one login.
 
     A refresh runs entirely in a thread, which stores the result. A browser that disconnects
     therefore cannot lose the new refresh token, after the provider has invalidated the old one.
     """
 
-    def __init__(
-        self, provider: OpenIdProvider, first: TokenResponse, now_s: Callable[[], float]
-    ) -> None:
-        self._provider, self._now_s = provider, now_s
+    def __init__(self, provider: OpenIdProvider, first: TokenResponse, clock: Network) -> None:
+        self._provider, self._now_s, self._wall_ms = provider, clock.now_s, clock.wall_ms
         self._refreshing = threading.Lock()
         """Providers take a second use of a refresh token for theft, and revoke the login."""
         self._refresh_token = ""
+        self._scopes = provider.settings.all_scopes
         self._is_revoked = False
+        self._is_refused = False
+        """Whether the provider has refused the last refresh."""
+        self.id_token = ""
+        """The newest ID token, which is only handed back to the provider."""
         self.failure = ""
         """Why the last refresh has failed, if it has."""
         self.received = 0
         """How many access tokens there have been."""
-        self._keep(first, now_s())
+        self._keep(first, self._now_s())
 
     @property
     def is_due(self) -> bool:
@@ -57,7 +59,8 @@ class SessionTokens:
     @property
     def has_ended(self) -> bool:
         """Return whether only a new login can give a valid token."""
-        return self._is_revoked or (self.is_expired and not self._refresh_token)
+        can_refresh = bool(self._refresh_token) and not self._is_refused
+        return self._is_revoked or (self.is_expired and not can_refresh)
 
     def access_token(self) -> str:
         """Return a valid token for a connection to a broker, blocking. Raises OSError.
@@ -73,8 +76,9 @@ class SessionTokens:
     def refresh(self) -> None:
         """Replace the access token if that is due, blocking.
 
-        Only the provider's `invalid_grant` ends the login. After any other failure, the user could
-        not log in again either, so the refresh is repeated.
+        The provider's `invalid_grant` ends the login at once. Some providers use other errors for
+        the same, so those end it with the access token. An outage or a wrong client secret does
+        not, because the user could not log in again either.
         """
         # While the token is valid, nobody waits for another thread's refresh.
         if not self._refreshing.acquire(blocking=self.is_expired):
@@ -82,10 +86,12 @@ class SessionTokens:
         try:
             if self.is_due and not self._is_revoked:
                 asked_s = self._now_s()
-                self._keep(self._provider.refresh(self._refresh_token), asked_s)
-        except GrantRefused:
+                self._keep(self._provider.refresh(self._refresh_token, self._scopes), asked_s)
+        except GrantRefused as error:
+            log.info("the provider has ended a session", reason=str(error))
             self._is_revoked = True
         except SignOnFailed as error:
+            self._is_refused = isinstance(error, RequestRefused)
             if str(error) != self.failure:
                 log.warning("cannot refresh the token of a session", reason=str(error))
             self.failure, self._due_s = str(error), self._now_s() + PAUSE_S
@@ -104,10 +110,13 @@ class SessionTokens:
             log.warning("cannot revoke the token of a session", reason=str(error))
 
     def _keep(self, tokens: TokenResponse, asked_s: float) -> None:
-        lifetime_s = tokens.expires_in if (tokens.expires_in or 0) > 0 else None
+        lifetime_s = tokens.lifetime_s(self._wall_ms())
         self._access_token = tokens.access_token
         self._refresh_token = tokens.refresh_token or self._refresh_token
+        self.id_token = tokens.id_token or self.id_token
+        self._scopes = tokens.scopes or self._scopes
+        self._is_refused = False
         self.received += 1  # before the new times let the event loop go on without waiting
-        self._expires_s = asked_s + (lifetime_s or math.inf)
-        self._due_s = asked_s + min(REFRESH_S, (lifetime_s or math.inf) / 2)
+        self._expires_s = asked_s + lifetime_s
+        self._due_s = asked_s + min(REFRESH_S, lifetime_s / 2)
         self.failure = ""

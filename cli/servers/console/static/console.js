@@ -92,9 +92,10 @@
     }
   }
 
-  function trouble(text) {
+  function trouble(text, link) {
     const banner = one("#trouble");
-    if (banner.textContent !== text) banner.textContent = text;
+    const whole = link ? `${text} ${link.textContent}` : text;
+    if (banner.textContent !== whole) banner.replaceChildren(...(link ? [`${text} `, link] : [text]));
     banner.hidden = !text;
     document.body.classList.toggle("stale", Boolean(text));
   }
@@ -105,6 +106,9 @@
       if (fresh && !one("dialog[open]", old)) patch(old, fresh);
     }
   }
+
+  // The forms of a page only work in the session that has rendered it.
+  const sessionOf = (page) => one(".user [name=token]", page)?.value;
 
   const everyMs = Number(document.body.dataset.every);
   let timer = 0;
@@ -124,11 +128,19 @@
       const page = new DOMParser().parseFromString(await response.text(), "text/html");
       if (turn !== asked) return;
       document.dispatchEvent(new CustomEvent("fetched", { detail: page }));
-      if (response.status === 401 || (status === "503" && response.status !== 503)) {
+      const [shown, current] = [document, page].map(sessionOf);
+      const hasNewSession = shown && current && shown !== current;
+      if (response.status === 401 || hasNewSession || (status === "503" && response.status !== 503)) {
         return location.reload();
       }
       const failed = !response.ok && status === "200";
-      trouble(failed ? `${one("#error", page)?.textContent ?? "This page has failed."} What is below is out of date.` : "");
+      if (failed) {
+        const link = one("#log-in", page);
+        link?.removeAttribute("class");
+        trouble(`${one("#error", page)?.textContent ?? "This page has failed."} What is below is out of date.`, link);
+      } else {
+        trouble("");
+      }
       const frame = isWhole || status === "200" ? "[data-frame]" : "#pulse";
       show(page, response.ok ? `${frame}, [data-live]` : `${frame}, #error`);
     } catch {

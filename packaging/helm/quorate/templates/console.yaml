@@ -88,6 +88,9 @@ spec:
             {{- range $oidc.scopes }}
             - {{ print "--oidc-scope=" . | quote }}
             {{- end }}
+            {{- range $oidc.parameters }}
+            - {{ print "--oidc-parameter=" . | quote }}
+            {{- end }}
             {{- end }}
             {{- if $oidc.existingSecret }}
             - --oidc-client-secret-file=/etc/quorate/oidc/client-secret

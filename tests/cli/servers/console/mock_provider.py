@@ -36,7 +36,7 @@ class MockProvider:
         """The status and the body of all responses."""
         self.on_request = lambda: None
         self.codes, self.refresh_tokens = {}, {}
-        self.issued, self.forms = [], []
+        self.issued, self.forms, self.logins = [], [], []
 
     def key_set(self):
         return {"keys": [self.key.as_dict(private=False)]}
@@ -48,6 +48,7 @@ class MockProvider:
         assert (asked["response_type"], asked["code_challenge_method"]) == ("code", "S256")
         assert asked["client_id"] == CLIENT_ID and "openid" in asked["scope"].split()
         self.codes[code] = user, asked
+        self.logins.append(asked)
         query = urlencode({"code": code, "state": asked["state"], "iss": self.issuer})
         return f"{asked['redirect_uri']}?{query}"
 

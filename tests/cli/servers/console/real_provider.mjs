@@ -15,7 +15,6 @@ const provider = new Provider(`http://localhost:${port}`, {
   findAccount: (_, sub) => ({ accountId: sub, claims: () => ({ sub, preferred_username: `${sub}@example.com` }) }),
   extraTokenClaims: (_, token) => ({ groups: JSON.parse(readFileSync(groupsFile))[token.accountId] }),
   pkce: { required: () => true },
-  issueRefreshToken: () => true,
   rotateRefreshToken: true,
   features: {
     revocation: { enabled: true },

@@ -17,10 +17,10 @@ from structlog.testing import capture_logs
 from cli.exits import ExitCode
 from cli.servers.console import sessions
 from cli.servers.console.login import ATTEMPT_COOKIE
-from cli.servers.console.oidc import flow, tokens
+from cli.servers.console.oidc import flow, logouts, tokens
 from cli.servers.console.oidc.errors import SignOnFailed
 from cli.servers.console.oidc.provider import OpenIdProvider
-from cli.servers.console.oidc.settings import ClientSecret, OidcSettings
+from cli.servers.console.oidc.settings import OWN_PARAMETERS, ClientSecret, OidcSettings
 from metadata.cluster.acls import AclOperation, AclResourceType
 from metadata.input.files import InvalidFile
 from partitions.client import topics
@@ -41,6 +41,8 @@ REDIRECT_URL = f"{ORIGIN}{BASE}/oidc/callback"
 DUE_S = LIFETIME_S / 2 + 1
 EXPIRED_S = LIFETIME_S + 40
 """Also for the broker, which allows for 30 s of clock skew."""
+LOGOUT_LINK = f'id="provider-logout" href="{ORIGIN}{BASE}/oidc/logout"'
+FAILED = "single sign-on has failed"
 
 
 class Scene:
@@ -62,6 +64,15 @@ class Scene:
 
     async def wait(self, seconds):
         await self.tab.wait(seconds)
+
+    async def until_valid(self, refresh_tokens):
+        """Wait until the provider has revoked all others."""
+        with trio.fail_after(60):
+            while set(self.provider.refresh_tokens) != refresh_tokens:
+                await trio.lowlevel.checkpoint()
+
+    def logged(self, event):
+        return [line["reason"] for line in self.log if line["event"] == event]
 
     @property
     def refreshes(self):
@@ -99,14 +110,36 @@ class Visitor:
     async def log_in(self, user="alice", **query):
         return await self.request(await self.leave_for_provider(user, **query))
 
-    async def log_out(self):
+    async def log_in_with_password(self, user):
+        form = {"token": self.scene.site.token, "name": user, "password": f"{user}-secret"}
+        await self.request(f"{BASE}/login", urlencode(form))
+
+    async def form_token(self):
         page = await self.request(f"{BASE}/topics")
-        token = re.search(r'name="token" value="([^"]*)"', page.text)[1]
-        return await self.request(f"{BASE}/logout", urlencode({"token": token}))
+        return re.search(r'name="token" value="([^"]*)"', page.text)[1]
+
+    async def log_out(self, token=None):
+        form = {"token": token or await self.form_token()}
+        return await self.request(f"{BASE}/logout", urlencode(form))
+
+    async def log_out_of_provider(self):
+        """The query that the provider gets. This redirect alone may contain a token."""
+        reply = await self.request(f"{BASE}/oidc/logout")
+        self.scene.replies.remove(reply)
+        address, _, query = reply.headers["location"].partition("?")
+        assert (address, reply.text) == (f"{self.scene.provider.issuer}/leave", "")
+        return dict(parse_qsl(query))
+
+    def copy(self):
+        """Another browser with the same cookies."""
+        other = Visitor(self.scene)
+        other.cookies = dict(self.cookies)
+        return other
 
     async def is_refused(self, reply, reason, status=403):
         assert (reply.status, "set-cookie" in reply.headers) == (status, False)
         assert reason in html.unescape(reply.text) and 'id="sign-on"' in reply.text
+        assert reason in self.scene.logged(FAILED)[-1]
         return await self.status() == 303
 
 
@@ -171,9 +204,35 @@ async def test_a_user_logs_in_behind_a_proxy_and_acts_with_the_own_token(scene, 
 
 async def test_passwords_still_work(scene, visitor):
     assert 'name="password"' in (await visitor.request(f"{BASE}/login")).text
-    form = {"token": scene.site.token, "name": "alice", "password": "alice-secret"}
-    await visitor.request(f"{BASE}/login", urlencode(form))
+    await visitor.log_in_with_password("alice")
     assert await visitor.status() == 200
+
+
+async def test_pages_show_the_brokers_name_for_the_user(scene, visitor):
+    scene.provider.access_changes = {"sub": "<7f3a>"}
+    await visitor.log_in()
+    page = (await visitor.request(f"{BASE}/topics")).text
+    assert ">Alice</bdi>" in page and ">User:&lt;7f3a&gt;</bdi>" in page
+    refusal = await visitor.request(f"{BASE}/topics/secret")
+    assert refusal.status == 403 and "The brokers know you as <bdi" in refusal.text
+
+
+async def test_further_parameters_are_only_sent_if_they_are_given(scene, visitor):
+    await visitor.leave_for_provider()
+    parameters = ("prompt=login consent", "audience=https://kafka/?a=b&state=c")
+    scene.reconfigure(scopes=("offline_access",), parameters=parameters)
+    await visitor.leave_for_provider()
+    plain, further = scene.provider.logins
+    assert plain.keys() <= OWN_PARAMETERS
+    assert {f"{name}={further[name]}" for name in further.keys() - plain} == set(parameters)
+
+
+async def test_going_back_after_a_login_is_no_failure(scene, visitor):
+    back = await visitor.leave_for_provider()
+    await visitor.request(back)
+    again = await visitor.request(back)
+    assert (again.status, again.headers["location"]) == (303, f"{BASE}/")
+    assert (await visitor.status(), scene.logged(FAILED)) == (200, [])
 
 
 async def test_it_is_off_by_default(secure):
@@ -237,7 +296,7 @@ async def test_a_wrong_id_token_is_refused(scene, visitor):
     assert await visitor.is_refused(await visitor.log_in(), "expired")
     provider.id_changes, provider.id_key = {}, new_key(provider.key.kid)
     assert await visitor.is_refused(await visitor.log_in(), "its signature is wrong")
-    for token, reason in ((None, "no ID token"), ("a.b", "malformed"), ("e30.e30.", "signature")):
+    for token, reason in ((None, "no ID token"), ("a.b", "signed JWT"), ("e30.e30.", "signature")):
         provider.response_changes = {"id_token": token}
         assert await visitor.is_refused(await visitor.log_in(), reason)
 
@@ -253,7 +312,17 @@ async def test_an_access_token_for_another_audience_is_refused(scene, visitor):
     scene.provider.access_changes = {"aud": CLIENT_ID}
     assert await visitor.is_refused(await visitor.log_in(), "the brokers do not accept")
     scene.provider.response_changes = {"access_token": "opaque"}
-    assert await visitor.is_refused(await visitor.log_in(), "must be a JWT")
+    assert await visitor.is_refused(await visitor.log_in(), "an opaque one")
+
+
+async def test_failed_logins_cannot_flood_the_log(scene, visitor, monkeypatch):
+    monkeypatch.setattr(flow, "FAILURES_LOGGED_MAX", 2)
+    scene.reconfigure()
+    for count in (2, 4):
+        for _ in range(3):
+            await visitor.request(f"{BASE}/oidc/callback")
+        assert len(scene.logged(FAILED)) == count
+        await scene.wait(61)
 
 
 async def test_a_foreign_return_address_is_not_followed(scene, visitor):
@@ -333,6 +402,29 @@ async def test_tokens_are_refreshed_once_for_all_tabs(scene, visitor):
         assert (set(statuses), scene.refreshes) == ({200}, count)
 
 
+async def test_a_refresh_repeats_the_scopes_that_were_granted(scene, visitor):
+    scene.reconfigure(scopes=("api://kafka/access", "denied"))
+    await visitor.log_in()
+    for granted in ("openid api://kafka/access", None, ["openid"], None):
+        scene.provider.response_changes = {"scope": granted}
+        await scene.wait(DUE_S)
+        assert await visitor.status() == 200
+    assert [form["scope"] for form in scene.provider.forms[1:]] == [
+        "openid profile api://kafka/access denied",
+        "openid api://kafka/access",
+        "openid api://kafka/access",
+        "openid",
+    ]
+
+
+async def test_without_a_lifetime_the_token_tells_when_it_expires(scene, visitor):
+    scene.provider.response_changes = {"expires_in": None}
+    await visitor.log_in()
+    assert (await visitor.status(), scene.refreshes) == (200, 0)
+    await scene.wait(DUE_S)
+    assert (await visitor.status(), scene.refreshes) == (200, 1)
+
+
 async def test_a_refresh_outlasts_its_request(scene, visitor):
     await visitor.log_in()
     await scene.wait(EXPIRED_S)
@@ -373,6 +465,18 @@ async def test_a_session_ends_with_its_grant(scene, visitor):
     assert [await visitor.status(), await visitor.status(), scene.refreshes] == [303, 303, 1]
 
 
+async def test_another_oauth_error_ends_a_session_with_its_token(scene, visitor):
+    await visitor.log_in()
+    await (lucky := Visitor(scene)).log_in()
+    scene.provider.failure = 400, {"error": "invalid_request"}
+    await scene.wait(DUE_S)
+    assert (await visitor.status(), await lucky.status()) == (200, 200)
+    await scene.wait(DUE_S)
+    assert await visitor.status() == 303
+    scene.provider.failure = None
+    assert (await visitor.status(), await lucky.status()) == (303, 200)
+
+
 async def test_without_a_refresh_token_it_ends_with_the_access_token(scene, visitor):
     scene.provider.response_changes = {"refresh_token": None, "expires_in": str(LIFETIME_S)}
     await visitor.log_in()
@@ -390,7 +494,15 @@ async def test_polling_does_not_extend_a_session(scene, visitor, monkeypatch):
         assert (await visitor.status(**{"x-live": "1"}), scene.refreshes) == (status, 1)
 
 
-@pytest.mark.parametrize("failure", [(502, b"<html>"), (401, {"error": "invalid_client"})])
+@pytest.mark.parametrize(
+    "failure",
+    [
+        (502, b"<html>"),
+        (403, b"<html>"),
+        (400, {"error": "temporarily_unavailable"}),
+        (401, {"error": "invalid_client"}),
+    ],
+)
 async def test_a_session_outlasts_an_outage(scene, visitor, failure):
     await visitor.log_in()
     scene.provider.failure = failure
@@ -399,6 +511,7 @@ async def test_a_session_outlasts_an_outage(scene, visitor, failure):
     await scene.wait(EXPIRED_S)
     page = await visitor.request(f"{BASE}/topics")
     assert page.status == 503 and f"HTTP status {failure[0]}" in page.text
+    assert f'id="log-in" href="{BASE}/login?next=%2Ftopics"' in page.text
     assert sum("cannot refresh" in line["event"] for line in scene.log) == 1
     scene.provider.failure = None
     assert await visitor.status() == 503, "the provider is not asked for each request"
@@ -413,6 +526,7 @@ async def test_a_session_outlasts_a_new_key_but_not_a_lasting_refusal(scene, vis
     await scene.wait(DUE_S)
     page = await visitor.request(f"{BASE}/topics")
     assert page.status == 503 and "do not accept your access token" in page.text
+    assert 'id="log-in"' in page.text
     scene.give_broker_the_keys()
     await scene.wait(tokens.PAUSE_S + 1)
     assert await visitor.status() == 200
@@ -429,13 +543,60 @@ async def test_logout_ends_one_session_and_revokes_its_token(scene, visitor):
     kept = set(scene.provider.refresh_tokens)
     await visitor.log_in()
     left = await visitor.log_out()
-    form = await visitor.request(left.headers["location"])
-    assert form.status == 200 and f'href="{scene.provider.issuer}/leave?client_id=' in form.text
+    assert LOGOUT_LINK in (await visitor.request(left.headers["location"])).text
     assert (await visitor.status(), await other.status()) == (303, 200)
     assert len(scene.site.accounts) == 1
-    with trio.fail_after(60):
-        while set(scene.provider.refresh_tokens) != kept:
-            await trio.lowlevel.checkpoint()
+    await scene.until_valid(kept)
+
+
+async def test_only_the_browser_that_has_left_gets_the_hint_for_the_provider(scene, visitor):
+    await visitor.log_in()
+    _, id_token, _ = scene.provider.issued
+    without_hint = {"client_id": CLIENT_ID}
+    assert await visitor.log_out_of_provider() == without_hint
+    await visitor.log_out()
+    stranger, reloaded = Visitor(scene), f"{BASE}/login?next=/topics"
+    assert LOGOUT_LINK not in (await stranger.request(reloaded)).text
+    assert LOGOUT_LINK in (await visitor.request(reloaded)).text
+    assert await stranger.log_out_of_provider() == without_hint
+    assert await visitor.log_out_of_provider() == without_hint | {"id_token_hint": id_token}
+    assert await visitor.log_out_of_provider() == without_hint
+
+
+def test_hints_are_limited(monkeypatch):
+    monkeypatch.setattr(logouts, "HINTS_MAX", 2)
+    hints = logouts.LogoutHints()
+    for now_s, cookie in enumerate("abc"):
+        hints.keep(cookie, f"of {cookie}", now_s)
+    assert not hints.has("a", 2)
+    assert [hints.take(cookie, logouts.HINT_S + 1) for cookie in "bc"] == ["", "of c"]
+
+
+async def test_two_tabs_of_one_user_share_a_session(scene, visitor):
+    await visitor.log_in()
+    first_tab, former = await visitor.form_token(), visitor.copy()
+    await visitor.log_in()
+    assert (await visitor.form_token(), await former.status()) == (first_tab, 303)
+    assert len(scene.provider.refresh_tokens) == 2, "some providers would revoke both together"
+    assert (await visitor.log_out(first_tab)).status == 303
+    assert await visitor.status() == 303
+    await scene.until_valid(set())
+
+    await visitor.log_in_with_password("alice")
+    first_tab = await visitor.form_token()
+    await visitor.log_in_with_password("alice")
+    assert (await visitor.log_out(first_tab)).status == 303
+
+
+async def test_the_login_of_another_user_ends_the_session(scene, visitor):
+    await visitor.log_in()
+    for log_in in (visitor.log_in, visitor.log_in_with_password):
+        former_tab, former = await visitor.form_token(), visitor.copy()
+        former_tokens = set(scene.provider.refresh_tokens)
+        await log_in("nobody")
+        assert (await former.status(), len(scene.site.accounts)) == (303, 1)
+        assert (await visitor.log_out(former_tab)).status == 403
+        await scene.until_valid(set(scene.provider.refresh_tokens) - former_tokens)
 
 
 async def test_logout_works_during_an_outage(scene, visitor):
@@ -466,6 +627,8 @@ def test_wrong_options_fail_at_the_start(quorate, provider, monkeypatch, tmp_pat
         ({"redirect-url": f"{REDIRECT_URL}?a=b"}, "must be an https:// URL"),
         ({"redirect-url": REDIRECT_URL.replace("https", "http")}, "needs TLS"),
         ({"client-secret-file": empty}, "expected a client secret"),
+        ({"parameter": "consent"}, "must be NAME=VALUE"),
+        ({"parameter": "state=known"}, "cannot set state"),
         ({"issuer": "file:///keys"}, "must be an https:// URL"),
         ({"issuer": f"{provider.issuer}/"}, f"the provider's issuer is '{provider.issuer}'"),
     ):

@@ -98,6 +98,7 @@ def test_two_users_see_the_topics_of_their_teams(tmp_path, browser, capfd):
     options = [f"--listen={port}", "--base-path=/kafka", "-Xsecurity.protocol=SASL_PLAINTEXT"]
     options += [f"--oidc-issuer={issuer}", "--oidc-client-id=console", "--oidc-scope=kafka"]
     options += [f"--oidc-client-secret-file={secret}", f"--oidc-redirect-url={redirect_url}"]
+    options += ["--oidc-scope=offline_access", "--oidc-parameter=prompt=consent"]
     with (
         real_provider(tmp_path, provider_port, redirect_url) as provider_log,
         broker_of_teams(tmp_path, issuer) as broker,
@@ -116,6 +117,19 @@ def test_two_users_see_the_topics_of_their_teams(tmp_path, browser, capfd):
         (moved := tmp_path / "moved.json").write_text(json.dumps(TEAMS | {"alice": ["search"]}))
         moved.replace(groups)
         browser.until(lambda: topics_of(browser) == {"search.events"}, "the new team's topics")
+
+        # A tab whose session another tab has replaced gets the forms of the new one.
+        form_token = "return document.querySelector('.user [name=token]').value"
+        former = bobs.script(form_token)
+        first_tab = bobs("goog/cdp/execute", cmd="Target.getTargetInfo", params={})["targetInfo"]
+        session_cookie = {"name": f"quorate-{port}", "url": f"{url}/"}
+        bobs("window", handle=bobs("window/new", type="tab")["handle"])
+        bobs("goog/cdp/execute", cmd="Network.deleteCookies", params=session_cookie)
+        bobs.open(f"{url}/oidc/start")
+        bobs.click("[type=submit]")
+        bobs.wait_for("User:bob", ".user")
+        bobs("window", handle=first_tab["targetId"])
+        bobs.until(lambda: bobs.script(form_token) != former, "the new session's forms")
 
         assert "revoked" not in provider_log.read_text()
         browser.click(".user button")
