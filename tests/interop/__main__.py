@@ -44,6 +44,7 @@ from tests.interop.comparison import __main__ as comparison
 from tests.interop.etcd import apiserver
 from tests.interop.etcd import parts as etcd_parts
 from tests.interop.etcd import servers as etcd_servers
+from tests.interop.keycloak import recipe as keycloak
 from tests.interop.old_clients import rows as old_rows
 from tests.interop.old_clients.clients import CURRENT, OLD, Client
 from tests.interop.programs import PROGRAMS, survival
@@ -207,7 +208,7 @@ def main() -> int:
         return show_selection(
             table([Quorate], contained(registry.PREFIX, registry.run(schemas))), given.verbose
         )
-    for part in (tiered, image, monitoring, chart):
+    for part in (tiered, image, monitoring, keycloak, chart):
         if given.only.startswith(part.PREFIX.rstrip(":/ ")):
             if not is_installed(part.PREFIX.rstrip(": "), part.install):
                 return 1
@@ -233,6 +234,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
     tiers = not given.only and is_installed(tiered.PREFIX, tiered.install)
     builds = not given.only and is_installed("the image", image.install)
     watches = not given.only and is_installed("Prometheus", monitoring.install)
+    signs_on = not given.only and is_installed("Keycloak", keycloak.install)
     clients = installed_clients(given.only)
     installs = [row for row in installation.ROWS if given.only in row]
     installs = installs if installs and is_installed("install", installation.install) else []
@@ -252,6 +254,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
         registry.PREFIX: registry.run(schemas),
         tiered.PREFIX: tiered.run() if tiers else (),
         monitoring.PREFIX: monitoring.run() if watches else (),
+        keycloak.PREFIX: keycloak.run() if signs_on else (),
         "install": installation.run(installs),
         image.PREFIX: image.run() if builds else (),
         "Pythons": pythons.run(versions),
@@ -280,6 +283,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
     left_out += [] if tiers else [tiered.PREFIX]
     left_out += [] if builds else [image.PREFIX]
     left_out += [] if watches else [monitoring.PREFIX]
+    left_out += [] if signs_on else [keycloak.PREFIX]
     if not go:
         left_out.append("Test")  # only Go's tests have names that begin so
     before = [each for each in listed if not each.startswith(tuple(left_out))]

@@ -1,4 +1,7 @@
-"""Two teams follow the manual's recipe, on one broker with a registry and an identity provider."""
+"""Two teams follow the manual's recipe, on one broker with a registry and an identity provider.
+
+The provider is a mock. `tests.interop.keycloak` follows the recipe with the real one.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +18,7 @@ pytestmark = [pytest.mark.live, pytest.mark.soak, pytest.mark.timeout(900)]
 
 PAGE = "operate/teams.md"
 OWN = {"https://id.example": "http://127.0.0.1:8000", "SASL_SSL": "SASL_PLAINTEXT"}
+OWN |= {"ssl.ca.location=ca.pem\n": ""}
 PROVIDER = """
 import base64, json, time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -29,8 +33,9 @@ class Provider(BaseHTTPRequestHandler):
     def do_POST(self):
         self.rfile.read(int(self.headers["Content-Length"]))
         user = base64.b64decode(self.headers["Authorization"].split()[1]).decode().split(":")[0]
-        claims = {"sub": user, "groups": [user.removesuffix("-app")], "aud": "kafka"}
-        claims |= {"iss": "http://127.0.0.1:8000", "exp": int(time.time()) + 3600}
+        claims = {"groups": [user.removesuffix("-app")], "aud": "kafka"}
+        claims |= {"preferred_username": f"service-account-{user}"}
+        claims |= {"iss": "http://127.0.0.1:8000/realms/company", "exp": int(time.time()) + 3600}
         self.answer({"access_token": jwt.encode({"alg": "RS256", "kid": "1"}, claims, KEY)})
 
     def answer(self, document):
@@ -86,12 +91,12 @@ def test_two_teams_use_everything_and_see_nothing_of_each_other(site):
         export QUORATE_SCHEMA_REGISTRY=http://127.0.0.1:8081
     """)
     registry = machine.start("quorate registry serve")
-    follow(block_of(PAGE, "for team in"), machine)
+    follow(block_of(PAGE, "quorate acl create"), machine)
     assert "no problems found" in machine.run("quorate security check")
     wait_for(lambda: "8081" in registry.output, SOON_S, "the registry")
 
     for team in ("payments", "search"):
-        for text in ("security.protocol", "[topics.", "quorate apply"):
+        for text in ("sasl.mechanism=", "[topics.", "quorate apply"):
             printed = follow(block_of(PAGE, text).replaced(OWN | {"payments": team}), machine)
         assert '"n"' in printed
         machine.run(f"python transaction.py {team} {team}.ledger")
@@ -116,4 +121,5 @@ def test_two_teams_use_everything_and_see_nothing_of_each_other(site):
             words = ("permission", "may not", "authoriz", "denied")
             assert any(word in refused.output.lower() for word in words), (line, refused.output)
     quotas = machine.run("QUORATE_CLIENT_CONFIG=admin.properties quorate quota list -o json")
-    assert {"payments-app", "search-app"} < {row["user"] for row in json.loads(quotas)}
+    services = {"service-account-payments-app", "service-account-search-app"}
+    assert services < {row["user"] for row in json.loads(quotas)}
