@@ -163,11 +163,11 @@ MEANINGS: dict[ErrorCode, Meaning] = {
     ),
     ErrorCode.UNSUPPORTED_VERSION: Meaning(
         "The request needs a higher feature level than the cluster has, or UpdateFeatures asks "
-        "for a level while a broker lacks it or is down. Or ApiVersions has an unsupported "
+        "for a level that a registered broker lacks. Or ApiVersions has an unsupported "
         "version, or a request uses something that its version lacks, such as a special timestamp "
         "of ListOffsets.",
         "Raise the [feature level](../operate/upgrade.md#feature-levels) once all brokers are "
-        "upgraded and running. Clients handle ApiVersions by themselves.",
+        "upgraded. Clients handle ApiVersions by themselves.",
     ),
     ErrorCode.TOPIC_ALREADY_EXISTS: Meaning(
         "A topic with this name exists.", "Nothing, or `quorate topic create --if-not-exists`."

@@ -128,8 +128,13 @@ def require_level(image: MetadataImage, level: int, what: str) -> None:
 
 def check_known(image: MetadataImage) -> None:
     """Raise UnknownRecord if the cluster's level is higher than this release knows."""
-    if image.feature_level > LEVEL_MAX:
+    check_known_level(image.feature_level)
+
+
+def check_known_level(level: int) -> None:
+    """Raise UnknownRecord if `level` is higher than this release knows."""
+    if level > LEVEL_MAX:
         raise UnknownRecord(
-            f"the cluster is at feature level {image.feature_level}, and this release only "
+            f"the cluster is at feature level {level}, and this release only "
             f"supports levels up to {LEVEL_MAX}: run a later release"
         )

@@ -17,7 +17,7 @@ from typing import Final
 
 import structlog
 
-from metadata.cluster.feature_levels import LEVEL_MAX, directory_version
+from metadata.cluster.feature_levels import LEVEL_MAX, check_known_level, directory_version
 from metadata.rpc import Rpc, encode_notice
 from raftlog.cbor_schema import Int
 from raftlog.disk.properties import UPGRADED_VERSION, Properties, mark_directory
@@ -48,8 +48,9 @@ class BrokerLevelMarker:
 
     def use(self, level: int) -> None:
         """Raise the data directory's format version if necessary, so that the formats of feature
-        level `level` may be written. Raising it blocks for two fsyncs. Raises OSError and
-        DiskFailed, which end the process."""
+        level `level` may be written. Raising it blocks for two fsyncs. Raises OSError,
+        DiskFailed, and UnknownRecord for a later release's level, which all end the process."""
+        check_known_level(level)
         self._raise(directory_version(level))
 
     def when_usable(self, level: int, callback: Callable[[], None]) -> None:

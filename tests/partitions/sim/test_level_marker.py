@@ -7,6 +7,7 @@ from random import Random
 import pytest
 
 from metadata.cluster.codec import encode_entry
+from metadata.cluster.errors import UnknownRecord
 from metadata.cluster.feature_levels import LEVEL_FEATURE, LEVEL_MAX, directory_version
 from metadata.cluster.records import ClusterCreated, FeatureLevelSet
 from metadata.quorum import controller
@@ -63,6 +64,14 @@ def version_after_a_crash(disk, seed):
     crashed.root = files_of(disk)
     crashed.crash()
     return read_properties(crashed).format_version
+
+
+def test_a_voter_names_the_cause_when_it_meets_the_level_of_a_later_release(monkeypatch):
+    cluster = started(monkeypatch, LEVEL_MAX)
+    before, metadata = versions(cluster), cluster.brokers[1].broker.metadata
+    with pytest.raises(UnknownRecord, match="run a later release"):
+        metadata.before_command(encode_entry([FeatureLevelSet(LEVEL_MAX + 1)]))
+    assert versions(cluster) == before
 
 
 def record_of(record):
