@@ -345,6 +345,7 @@ class _ForGroups(_Base):
     is_metadata_behind: Callable[[], bool]
     admission: TransactionAdmission
     share_groups: ShareLeader
+    quotas: ClientQuotas
 
 
 class BrokerServices:
@@ -469,6 +470,7 @@ class BrokerServices:
             is_metadata_behind=controller.is_metadata_behind,
             admission=coordinators.admission,
             share_groups=self.share_leader,
+            quotas=quotas,
         )
         self.for_groups = GroupServices(**for_groups)
         self.for_shares = ShareServices(

@@ -10,6 +10,7 @@ from metadata.cluster.image import MetadataImage
 from partitions.api.consumer_groups.descriptions import Descriptions, with_names
 from partitions.api.consumer_groups.heartbeats import (
     Heartbeats,
+    has_request_quota,
     member_faults,
     refuse_faults,
     require_access,
@@ -55,6 +56,7 @@ def heartbeat(
         owned=None
         if owned is None
         else frozenset([(topic.topic_id, n) for topic in owned for n in topic.partitions]),
+        has_request_quota=has_request_quota(services, context),
     )
     services.connections.add(context.connection_id, request.group_id, said.member_id)
     topics = VisibleTopics(services, context)

@@ -44,6 +44,14 @@ def require_access(
         services.access.require(context, Operation.DESCRIBE, topic_resource(name))
 
 
+def has_request_quota(services: GroupServices, context: RequestContext) -> bool:
+    """Return whether a `request_percentage` applies to the client, even if it is within that."""
+    limits = services.quotas.of(
+        context.principal.name, context.client_id, services.reactor.now_us()
+    )
+    return limits is not None and limits.busy is not None
+
+
 def member_faults(
     request: wire.consumer_group_heartbeat.ConsumerGroupHeartbeatRequest
     | wire.streams_group_heartbeat.StreamsGroupHeartbeatRequest,

@@ -12,6 +12,7 @@ from partitions.coordinators.groups.coordinators import GroupCoordinators
 from partitions.coordinators.groups.share.leader import ShareLeader
 from partitions.coordinators.runtime.coordinators import CatchUp
 from partitions.coordinators.transactions.admission import TransactionAdmission
+from partitions.security.quotas import ClientQuotas
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -25,5 +26,6 @@ class GroupServices(BaseServices):
     is_metadata_behind: Callable[[], bool]
     admission: TransactionAdmission
     share_groups: ShareLeader
+    quotas: ClientQuotas
     listings: ResponseQueue = field(default_factory=ResponseQueue)
     connections: MemberConnections = field(default_factory=MemberConnections)

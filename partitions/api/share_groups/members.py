@@ -5,7 +5,12 @@ from __future__ import annotations
 
 from metadata.cluster.image import MetadataImage
 from partitions.api.consumer_groups.descriptions import Descriptions, with_names
-from partitions.api.consumer_groups.heartbeats import Heartbeats, refuse_faults, require_access
+from partitions.api.consumer_groups.heartbeats import (
+    Heartbeats,
+    has_request_quota,
+    refuse_faults,
+    require_access,
+)
 from partitions.api.consumer_groups.membership import VisibleTopics, check_names, client_of
 from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.context import Answer, RequestContext
@@ -47,6 +52,7 @@ def heartbeat(
         client_host=client_host,
         topics=None if names is None else tuple(names),
         owned=NOTHING,
+        has_request_quota=has_request_quota(services, context),
     )
     topics = VisibleTopics(services, context)
     return HEARTBEATS.answer(services.groups.find(group_id), group_id, said, topics, _fill)

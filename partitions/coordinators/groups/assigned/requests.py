@@ -35,6 +35,8 @@ class MemberHeartbeat:
     assignor: str | None = None
     owned: Assignment | None = None
     """The partitions that the member says it is reading."""
+    has_request_quota: bool = False
+    """A `request_percentage` applies to the sender, so its connection may be paused."""
 
     @property
     @only_reads

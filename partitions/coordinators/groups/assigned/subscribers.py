@@ -87,7 +87,7 @@ class SubscriberGroup(AssignedGroup[Subscription, MemberHeartbeat, HeartbeatAnsw
             member.member_id,
             position.epoch,
             position.assigned if tells else None,
-            self.heartbeat_interval_ms(waits_ms),
+            self.heartbeat_interval_ms(request, waits_ms),
         )
 
     def leave(self, now_us: int, request: MemberHeartbeat) -> HeartbeatAnswer:

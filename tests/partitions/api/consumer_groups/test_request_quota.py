@@ -1,0 +1,41 @@
+"""A request quota's pause is as long as the shortened heartbeat interval, which librdkafka also
+uses as its timeout. So a member under such a quota keeps the configured interval."""
+
+from __future__ import annotations
+
+import pytest
+
+from metadata.cluster.decisions.quotas import PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE
+from metadata.cluster.records import QuotaEntity
+from partitions import wire
+from partitions.coordinators.groups.assigned.group import AssignedGroup
+from partitions.security.quotas import QuotaWindows
+from tests.partitions.api.consumer_groups.test_consumer_protocol import join_request
+from tests.partitions.api.groupkit import ask, coordinating
+from tests.partitions.api.streams_groups.kit import heartbeat_request
+
+JOINS = {
+    "consumer": (1, join_request()),
+    "share": (
+        1,
+        wire.share_group_heartbeat.ShareGroupHeartbeatRequest(
+            group_id="new", member_id="one", subscribed_topic_names=["t"]
+        ),
+    ),
+    "streams": (0, heartbeat_request("new", "one", 0)),
+}
+
+
+@pytest.mark.parametrize("kind", JOINS)
+@pytest.mark.parametrize(
+    "quota, is_short", [(PRODUCER_BYTE_RATE, True), (REQUEST_PERCENTAGE, False)]
+)
+def test_a_waiting_member_keeps_its_interval_under_a_request_quota(
+    kind, quota, is_short, monkeypatch
+):
+    monkeypatch.setattr(AssignedGroup, "assignment_wait_ms", lambda *given: 1)
+    services, _ = coordinating()
+    services.quotas.update({(QuotaEntity(""), quota): "100"}, QuotaWindows())
+    version, request = JOINS[kind]
+    answer = ask(services, request.API_KEY, version, request)
+    assert (answer.error_code, answer.heartbeat_interval) == (0, 1000 if is_short else 5000)
