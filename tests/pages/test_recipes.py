@@ -62,7 +62,9 @@ def test_rotating_a_password(site):
     assert "7\n8\n9\n" in machine.run(consume.format("billing-2", password))
 
 
+@pytest.mark.guard
 def test_erasing_a_customer(site):
+    """The record of `cy` is alone in its partition, and older than the default retention."""
     machine = site.machine(DESK)
     machine.run("mkdir objects")
     tiering = f'remote.log.storage.url = "file://{machine.home}/objects"\n'
@@ -70,7 +72,10 @@ def test_erasing_a_customer(site):
     start(machine, ALONE + LOCAL + tiering)
     machine.run(r"""
         quorate topic create customers -c cleanup.policy=compact
-        quorate topic create orders -p 3 -c remote.storage.enable=true -c local.retention.ms=1s
+        quorate topic create orders -p 3 -c remote.storage.enable=true -c local.retention.ms=1s \
+            -c retention.ms=-1
+        export old='{"key":"cy","value":"Ash Road","timestamp_ms":1600000000000,"partition":1}'
+        echo "$old" | quorate produce orders --input json
         for topic in customers orders; do
             printf 'ann:Elm Street\nbob:Oak \xff Lane\n' | quorate produce $topic -K :
         done
@@ -83,9 +88,15 @@ def test_erasing_a_customer(site):
         follow(block, machine)
     search = "grep -rl --exclude-dir wal 'Elm Street' backup objects /var/lib/quorate"
     wait_for(lambda: not machine.run(f"{search} || true"), SOON_S, "the last copy's deletion")
+    machine.run('quorate topic create later -p 3; echo "$old" | quorate produce later --input json')
+    read = "quorate consume {} --until-end --value-encoding base64"
+    old = b64encode(b"Ash Road").decode()
+    wait_for(lambda: old not in machine.run(read.format("later")), SOON_S, "the default retention")
     machine.run("quorate backup restore ./backup --topic orders-2=restored")
-    kept = machine.run("quorate consume restored --until-end --value-encoding base64")
-    assert b64encode(b"Oak \xff Lane").decode() in kept
+    for topic in "orders-2", "restored":
+        kept = machine.run(read.format(topic))
+        assert old in kept
+        assert b64encode(b"Oak \xff Lane").decode() in kept
 
 
 def test_each_side_of_a_containers_network_gets_its_own_address(site):
