@@ -381,7 +381,7 @@ def _name_omissions(plan: RestorePlan) -> None:
     """
     description, names = plan.description, {topic.name for topic in plan.description.topics}
     absent_topics = [str(fault) for fault in plan.point.faults if fault.topic not in names]
-    for text in (*description.omitted, *absent_topics):
+    for text in dict.fromkeys([*description.omitted, *absent_topics]):
         report = notice if cannot_be_exported(text) else difference
         plan.findings.append(report(FindingKind.NOT_SAVED, what=text))
 

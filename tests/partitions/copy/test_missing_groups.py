@@ -83,7 +83,7 @@ def test_a_backup_keeps_the_earlier_offsets_and_saves_the_rest():
         )
         target.start()
         pair.run(target.all_alive())
-        assert {*not_saved(pair.run(pair.restore(into=target, **choice)))} == {str(FAULT)}
+        assert not_saved(pair.run(pair.restore(into=target, **choice))) == [str(FAULT)]
         assert pair.run(values(target.client(), name))[-1] == b"e"
         assert pair.run(committed(target.client(), "g")) == {TopicPartition(name, 0): 2}
     assert pair.run(pair.backup()).faults == []
