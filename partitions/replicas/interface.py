@@ -276,6 +276,9 @@ class Replica(Protocol):
         The result is empty if there are none. It has at most `max_bytes`, except that
         `at_least_one` returns the first batch whatever its size. Raises KafkaError
         OFFSET_OUT_OF_RANGE if `offset` is outside log_start_offset..high_watermark.
+
+        Batches without records are left out, except as the last one. Such a batch comes alone only
+        if no record follows it below the end, and then has the size of a header.
         """
 
     def aborted_transactions(self, offset: int, batches: Buffer) -> Sequence[AbortedTransaction]:

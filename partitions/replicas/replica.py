@@ -37,6 +37,7 @@ from partitions.records import (
 from partitions.replicas.admission import check_writer
 from partitions.replicas.creation import Creation
 from partitions.replicas.full_disk import DiskGuard
+from partitions.replicas.gaps import GapReader
 from partitions.replicas.interface import (
     NO_EPOCH,
     NO_OFFSET,
@@ -55,7 +56,6 @@ from partitions.replicas.traffic import ReplicaTraffic
 from partitions.replicas.watchers import ReplicaWatchers
 from partitions.storage import AbortedTransaction, Duplicate, PartitionLog, TransactionEnd
 from partitions.storage.compaction.adoption import Compactable
-from partitions.storage.compaction.filtering import without_records
 from partitions.storage.compaction.job import CompactedSegment, CompactionJob
 from partitions.storage.histories import LogHistory, histories_of, last_rewind
 from partitions.storage.log.saved_states import StatesScan
@@ -96,6 +96,7 @@ class PartitionReplica:
         "_admitted",
         "_closed_until_us",
         "_failed",
+        "_gaps",
         "_guard",
         "_insync",
         "_led",
@@ -149,6 +150,8 @@ class PartitionReplica:
         self._reactor = reactor
         self._trim_check: StatesScan | None = None
         """The log's last `trim_check` that was started."""
+        self._gaps: GapReader | None = None
+        """None until a read has found nothing but batches without records."""
         self._insync = insync
         self._guard = guard
         self._led = led
@@ -729,15 +732,19 @@ class PartitionReplica:
                 ErrorCode.OFFSET_OUT_OF_RANGE,
                 f"offset {offset} is outside {self.log.log_start_offset}..{self.high_watermark}",
             )
+        end = self.high_watermark if end_offset is None else end_offset
         try:
-            end = self.high_watermark if end_offset is None else end_offset
-            records = self.log.read_batches(offset, max_bytes, end, at_least_one=at_least_one)
+            if self._gaps is None:
+                records = self.log.read_batches(
+                    offset, max_bytes, end, at_least_one=at_least_one, condenses=True
+                )
+                if len(records) == HEADER_BYTES:
+                    self._gaps = GapReader(self.log)
+            if self._gaps is not None:
+                records = self._gaps.read(offset, max_bytes, end, at_least_one)
         except CorruptLog as error:
             raise self._distrusted(error) from error
-        size = len(records)
-        if size == HEADER_BYTES:  # a gap, at which some clients would stall
-            records = without_records(parse_header(records))
-        self.traffic.went(size)
+        self.traffic.went(len(records))
         return records
 
     def _distrusted(self, error: CorruptLog) -> KafkaError:

@@ -11,6 +11,7 @@ from crc32c import crc32c
 
 from partitions.records import BatchHeader, find_record, iter_records
 from partitions.records.header import ATTRIBUTES_AT, HEADER_BYTES, LENGTH_PREFIX_BYTES, MAGIC
+from partitions.storage.empty_batches import condensed
 from partitions.storage.segment import CHUNK_BYTES, BatchFile, FilePosition, Segment
 from partitions.storage.states.transactions import AbortedTransaction
 from raftlog.thresholds import threshold
@@ -35,8 +36,9 @@ RECORDS_MAX = 100_000
 _SEARCH_BYTES = threshold(256 * 1024, tiny=(500,))
 """A search by time yields the event loop after about this many bytes."""
 _FOREVER = 1 << 63
-_FIELDS = Struct(">qiibIxxi").unpack_from
-"""Unpacks a batch's base offset, length, leader epoch, magic, CRC and last offset delta."""
+_FIELDS = Struct(">qiibIxxi30xi").unpack_from
+"""Unpacks a batch's base offset, length, leader epoch, magic, CRC, last offset delta and number of
+records."""
 _LENGTH_MIN = HEADER_BYTES - LENGTH_PREFIX_BYTES
 _start_of = itemgetter(1)
 
@@ -48,14 +50,16 @@ def read_batches(
     max_bytes: int,
     end_offset: int,
     at_least_one: bool,
+    condenses: bool = False,
 ) -> Buffer:
     """Return whole batches of one file, from the one that has `offset`, below `end_offset`.
 
     Every batch is checked, because a consumer must not get corrupt data. The result has at most
-    _BATCHES_MAX batches, even if they are small.
+    _BATCHES_MAX batches, even if they are small. With `condenses`, it is `condensed`.
     """
     for at in range(_segment_index(segments, offset), len(segments)):
-        found = read_file(segments[at], epochs, offset, max_bytes, end_offset, at_least_one)
+        segment = segments[at]
+        found = read_file(segment, epochs, offset, max_bytes, end_offset, at_least_one, condenses)
         if found is not None:
             return found
     return b""
@@ -75,6 +79,7 @@ def read_file(
     max_bytes: int,
     end_offset: int,
     at_least_one: bool,
+    condenses: bool = False,
 ) -> Buffer | None:
     """Like `read_batches` for one file; None if it has no batch from `offset` on."""
     if offset >= segment.end_offset or not segment.size:
@@ -87,8 +92,12 @@ def read_file(
         data = segment.read(wanted, file_position.position)
         if segment.has_gaps:
             wanted = len(data)
-        start, end, missing, due = _extent(segment, data, file_position, offset, max_bytes, epochs)
+        start, end, missing, due, has_empty = _extent(
+            segment, data, file_position, offset, max_bytes, epochs
+        )
         if 0 <= start < end:
+            if has_empty and condenses:
+                return condensed(memoryview(data)[start:end])
             return data if end - start == len(data) else memoryview(data)[start:end]
         if start == end and missing > max_bytes and not at_least_one:
             return b""
@@ -126,7 +135,7 @@ def check_batches(
     data = segment.read(
         min(max_bytes, segment.size - file_position.position), file_position.position
     )
-    _, end, _, _ = _extent(segment, data, file_position, file_position.offset, max_bytes, epochs)
+    end = _extent(segment, data, file_position, file_position.offset, max_bytes, epochs)[1]
     return memoryview(data)[:end]
 
 
@@ -137,12 +146,12 @@ def _extent(
     offset: int,
     max_bytes: int,
     epochs: Sequence[tuple[int, int]],
-) -> tuple[int, int, int, int]:
+) -> tuple[int, int, int, int, bool]:
     """Check the batches in `data`, which begins with the batch at `file_position`.
 
-    Returns (start, end, size of the next batch or 0, its offset). `start` is the position in `data`
-    of the batch that contains `offset`, or -1 if it is not reached. `end` is the end of the last
-    complete batch within `max_bytes` of the start.
+    Returns (start, end, size of the next batch or 0, its offset, whether a batch from start to end
+    has no records). `start` is the position in `data` of the batch that contains `offset`, or -1 if
+    it is not reached. `end` is the end of the last complete batch within `max_bytes` of the start.
 
     The CRC does not cover the base offset and the leader epoch, so they are compared with the
     expected values. Those of a compacted file are checked by its index.
@@ -150,10 +159,11 @@ def _extent(
     at, due, start, limit, size = 0, file_position.offset, -1, _FOREVER, len(data)
     epoch, until = epoch_at(epochs, due)
     view, gaps_end = memoryview(data), segment.end_offset if segment.has_gaps else -1
+    has_empty = False
     for _ in range(_BATCHES_MAX):
         if at + HEADER_BYTES > size:
             break
-        base, length, term, magic, crc, delta = _FIELDS(data, at)
+        base, length, term, magic, crc, delta, count = _FIELDS(data, at)
         if base != due and not due < base < gaps_end:
             raise segment.corrupt(
                 file_position.position + at, f"this is not the batch of offset {due}"
@@ -170,13 +180,15 @@ def _extent(
         if start < 0 and base + delta >= offset:
             start, limit = at, at + max_bytes
         if after > size or after > limit:
-            return start, at, after - at, due
+            return start, at, after - at, due, has_empty
         if crc32c(view[at + ATTRIBUTES_AT : after]) != crc:
             raise segment.corrupt(
                 file_position.position + at, "the batch's CRC does not match its content"
             )
+        if not count and start >= 0:
+            has_empty = True
         due, at = base + delta + 1, after
-    return start, at, 0, due
+    return start, at, 0, due, has_empty
 
 
 def epoch_at(epochs: Sequence[tuple[int, int]], offset: int) -> tuple[int, int]:

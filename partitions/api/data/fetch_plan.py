@@ -23,6 +23,7 @@ from functools import partial
 from itertools import compress
 
 from metadata.cluster.image import MetadataImage, Topic
+from partitions.api.data.fetch_ends import end_of_log
 from partitions.api.data.fetch_sessions import FetchSession
 from partitions.api.data.fetch_target import (
     NO_NODE,
@@ -37,7 +38,7 @@ from partitions.api.framework.context import RequestContext, guarded
 from partitions.api.framework.leader_confirmation import not_confirmed
 from partitions.api.framework.leadership import NO_EPOCH, asked_topic
 from partitions.errors import ErrorCode, KafkaError
-from partitions.records.header import end_of
+from partitions.records.header import HEADER_BYTES, end_of
 from partitions.replicas.interface import NO_OFFSET, Replica
 from partitions.replicas.offline import read_error
 from partitions.security import Operation, topic_resource
@@ -112,6 +113,7 @@ class FetchPlan:
         "_min_bytes",
         "_rack",
         "_read_bytes_max",
+        "_repeats",
         "_rotates",
         "_services",
         "_session",
@@ -141,6 +143,8 @@ class FetchPlan:
         self.targets: list[FetchTarget] = []
         self._shape: list[tuple[str, bytes, int]] = []
         """Each topic's name, id and number of partitions, in order, for grouping the response."""
+        self._repeats: dict[FetchTarget, bytes] = {}
+        """The empty batches at the ends of partitions that this connection has asked for before."""
         self._session = session
         if session is None:
             for wanted in request.topics:
@@ -342,11 +346,15 @@ class FetchPlan:
             return total
         for target, answer in zip(self.targets, answers, strict=True):
             records = answer.records or _NO_BYTES
-            is_committed = self.isolation == READ_COMMITTED
-            end = answer.last_stable_offset if is_committed else answer.high_watermark
-            if (end_of(records) if len(records) else target.offset) < end:
+            batches = records or self._repeats.get(target, _NO_BYTES)
+            if (end_of(batches) if batches else target.offset) < self._end_in(answer):
                 total += max(0, target.max_bytes - len(records))
         return total
+
+    def _end_in(self, answer: _Part) -> int:
+        """Return the offset up to which the partition could be read when `answer` was made."""
+        is_committed = self.isolation == READ_COMMITTED
+        return answer.last_stable_offset if is_committed else answer.high_watermark
 
     def read_again(self, at: int, total: int, held: int, end: int = _NO_END) -> _Part:
         """Read target `at` after a wait, up to the offset `end`. May raise WouldBlock again.
@@ -449,7 +457,38 @@ class FetchPlan:
             records = replica.read(target.offset, max(0, limit), end, at_least_one=first)
             if hurries and not len(records):
                 raise _NoTurn
+            if len(records) == HEADER_BYTES:
+                ending = end_of_log(records, target.offset, self._context.api_version)
+                return self._at_end(target, replica, ending, limit, first)
             return self._found(target, replica, records)
+
+    def _at_end(
+        self, target: FetchTarget, replica: Replica, ending: bytes, limit: int, first: bool
+    ) -> _Part:
+        """Return the result of a partition that has only an empty batch left (`fetch_ends`).
+
+        A repeat is left to `body`. Until then it neither ends the long poll, nor takes from another
+        partition the right to exceed the limits.
+        """
+        answer = self._found(target, replica, _NO_BYTES)
+        if first or len(ending) <= limit:
+            connection = self._context.connection_id
+            if self._services.sent_ends.is_repeat(connection, replica.group, end_of(ending)):
+                self._repeats[target] = ending
+            else:
+                answer.records = ending
+        return answer
+
+    def _add_repeats(self, answers: list[_Part]) -> None:
+        """Add the empty batches of `_repeats` that are still at their partitions' ends, and fit."""
+        total = sum([len(answer.records or _NO_BYTES) for answer in answers])
+        for target, answer in zip(self.targets, answers, strict=False):
+            empty = self._repeats.get(target)
+            if empty is None or answer.records or end_of(empty) != self._end_in(answer):
+                continue
+            if not total or len(empty) <= min(target.max_bytes, self.max_bytes - total):
+                answer.records = empty
+                total += len(empty)
 
     def _found(self, target: FetchTarget, replica: Replica, records: Buffer) -> _Part:
         answer: _Part = _new(_Part)  # The constructor is never compiled, and has 11 keywords.
@@ -521,6 +560,8 @@ class FetchPlan:
         """Build the response in the order of the request. A session omits unchanged partitions."""
         session, topics, position = self._session, [], 0
         usage = self._context.usage
+        if self._repeats:
+            self._add_repeats(answers)
         if session is not None:
             news = [
                 target.is_news(part) for target, part in zip(self.targets, answers, strict=False)

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from partitions.api.data.fetch_ends import SentEnds
 from partitions.api.data.fetch_sessions import FetchSessions
 from partitions.api.data.idle_delays import IdleDelays
 from partitions.api.data.refused_batches import RefusedBatches
@@ -34,6 +35,7 @@ class DataServices(BaseServices):
     admission: TransactionAdmission
     fetch_sessions: FetchSessions
     schemas: SchemaChecks
+    sent_ends: SentEnds = field(default_factory=SentEnds)
     refused_batches: RefusedBatches = field(default_factory=RefusedBatches)
     idle_delays: IdleDelays = field(default_factory=IdleDelays)
     waiting_batches: WaitingBatches = field(default_factory=WaitingBatches)

@@ -396,12 +396,19 @@ class PartitionLog:
 
     @only_reads
     def read_batches(
-        self, offset: int, max_bytes: int, end_offset: int, *, at_least_one: bool = True
+        self,
+        offset: int,
+        max_bytes: int,
+        end_offset: int,
+        *,
+        at_least_one: bool = True,
+        condenses: bool = False,
     ) -> Buffer:
         """Return whole batches, from the first that ends after `offset`, all below `end_offset`.
 
         The result comes from one file, and has at most `max_bytes` and some 2,000 batches. With
         `at_least_one`, it has the first batch whatever its size. It is empty at the log's end.
+        With `condenses`, only its last batch can be without records (`empty_batches`).
 
         Raises OffsetOutOfRange, and CorruptLog for a batch that differs from the written one. A
         read from tiered storage raises WouldBlock even outside `nowait`.
@@ -412,12 +419,14 @@ class PartitionLog:
             return b""
         below = offset < self._meta.position.offset
         while below and offset < self.local_start_offset:
-            found, offset = self._remote().read_batches(offset, max_bytes, end_offset, at_least_one)
+            found, offset = self._remote().read_batches(
+                offset, max_bytes, end_offset, at_least_one, condenses
+            )
             if found is not None or offset >= end_offset:
                 return found or b""
         segments = self.batch_files() if below else self._segments
         return reading.read_batches(
-            segments, self.all_epochs(), offset, max_bytes, end_offset, at_least_one
+            segments, self.all_epochs(), offset, max_bytes, end_offset, at_least_one, condenses
         )
 
     @only_reads

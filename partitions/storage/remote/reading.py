@@ -101,14 +101,21 @@ class RemotePart:
         return segment
 
     def read_batches(
-        self, offset: int, max_bytes: int, end_offset: int, at_least_one: bool
+        self,
+        offset: int,
+        max_bytes: int,
+        end_offset: int,
+        at_least_one: bool,
+        condenses: bool = False,
     ) -> tuple[Buffer | None, int]:
         """Return batches from the remote segment that has `offset`, and that segment's end offset.
         The batches are None if the segment has none from `offset` on."""
         file = self._file(self._check_named(offset))
         try:
             epochs = file.index.epochs
-            found = reading.read_file(file, epochs, offset, max_bytes, end_offset, at_least_one)
+            found = reading.read_file(
+                file, epochs, offset, max_bytes, end_offset, at_least_one, condenses
+            )
         except RemoteWouldBlock as blocked:
             self._reader.take_turns(file.segment, blocked)
             raise

@@ -1,0 +1,36 @@
+"""Removes batches without records from what readers get.
+
+Such a batch stands for offsets whose records a restore or a mirror did not copy, a recovery has
+lost, or a compaction has removed. Kafka's logs rarely have one, and clients handle them badly:
+
+- KafkaJS only advances by records, so it never passes a response that has none.
+- kafka-python 2.0.2 raises an exception at such a response.
+- kafka-go takes whatever follows two of them in a row for a record.
+- Sarama 1.38 continues after such a batch's first offset, instead of its last.
+- aiokafka raises an exception at one that was a transaction's marker.
+
+All clients accept offsets that are simply missing between batches. So an empty batch only remains
+at the end of a read, where it tells how far the log has been read.
+"""
+
+from __future__ import annotations
+
+from partitions.records import build_batch, split_batches, stamp
+from partitions.records.header import NO_TIMESTAMP
+from raftlog.types import Buffer
+
+
+def condensed(batches: Buffer) -> bytes:
+    """Return `batches` without the empty ones, except at the end.
+
+    An empty last batch is replaced by one that has no producer, and spans only its last offset. So
+    the result has no records exactly if it has the size of a header.
+    """
+    found = split_batches(batches)
+    kept: list[Buffer] = [batch for header, batch in found if header.records_count]
+    last = found[-1][0]
+    if not last.records_count:
+        empty = build_batch([], base_timestamp=NO_TIMESTAMP, last_offset_delta=0)
+        stamp(empty, last.last_offset, last.leader_epoch)
+        kept.append(empty)
+    return b"".join(kept)

@@ -1,0 +1,192 @@
+"""Batches without records: a Fetch reaches the record behind them, and waits at the log's end."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+import pytest
+
+from metadata.settings.tiering import ENABLE, URL
+from partitions.client import NodeDestination, TopicPartition, configs, imports, results
+from partitions.client.configs import ConfigOwnerType
+from partitions.records import Record, build_batch, iter_records, split_batches
+from partitions.records.imported import SPAN_MAX
+from partitions.storage import PartitionLog
+from partitions.testing import SimCluster
+from partitions.testing.copies import check_loops
+from raftlog.testing.reactor import EPOCH_MS
+from tests.partitions.api.requests import fetch
+
+WAIT_MS = 500
+LARGE = 5000
+LIMIT = 2000
+OFTEN = {"remote.log.manager.task.interval.ms": "100", "log.retention.check.interval.ms": "100"}
+
+
+class Fetched(NamedTuple):
+    """For each partition, the offsets of the records and the offset after each empty batch."""
+
+    records: list[list[int]]
+    gap_ends: list[list[int]]
+    has_waited: bool
+
+
+class Copy:
+    """A topic with two partitions that is being imported, on one broker."""
+
+    def __init__(self, settings=None):
+        self.cluster = SimCluster(1, 1, settings=OFTEN)
+        self.cluster.start()
+        self.broker, self.client = self.cluster.brokers[1], self.cluster.client()
+        self.ends = [0, 0]
+        self.cluster.run(configs.alter(self.client, ConfigOwnerType.BROKER, {"": {URL: "s3://b"}}))
+        own = {imports.SOURCE: "a test", "segment.bytes": "1024", **(settings or {})}
+        self.cluster.run(self.client.create_topic("t", 2, 1, own))
+
+    def gap(self, offsets=1, partition=0):
+        self._append(partition, b"", offsets)
+
+    def record(self, size=10, partition=0):
+        """Append a record, and return its offset."""
+        offset = self.ends[partition]
+        record = Record(offset, EPOCH_MS, None, bytes(size))
+        batch = build_batch([record], base_timestamp=EPOCH_MS, base_offset=offset)
+        self._append(partition, bytes(batch), 1)
+        return offset
+
+    def _append(self, partition, batches, offsets):
+        start = self.ends[partition]
+        self.ends[partition] += offsets
+        pieces = {
+            TopicPartition("t", partition): imports.ImportPiece(start, batches, start + offsets)
+        }
+        results(self.cluster.run(imports.append(self.client, pieces)))
+
+    def move_to(self, tier):
+        if tier == "disk":
+            self.broker.disk.evict("partitions")
+            self.broker.disk.keeps_pages = False
+        elif tier == "object store":
+            self.cluster.run(imports.open_topics(self.client, ["t"]))
+            replica = self.cluster.replicas("t", 0)[1]
+
+            async def moved():
+                while replica.local_start_offset < self.ends[0] - 2:
+                    await self.cluster.sleep(100_000)
+
+            self.cluster.run(moved())
+
+    async def fetch(self, *offsets, client=None, limit=LIMIT, version=12, **fields):
+        """Fetch from the first partitions at these offsets."""
+        client = client or self.client
+        parts = [("t", partition, offset) for partition, offset in enumerate(offsets)]
+        request = fetch(*parts, part_bytes=limit, max_wait=WAIT_MS, **fields)
+        address = await client.locate(NodeDestination(1))
+        began_us = self.cluster.reactor.now_us()
+        (topic,) = (await client.send(address, request, version=version)).responses
+        assert not any(part.error_code for part in topic.partitions)
+        found = [split_batches(part.records) for part in topic.partitions]
+        return Fetched(
+            [[each.offset for _, batch in part for each in iter_records(batch)] for part in found],
+            [[head.next_offset for head, _ in part if not head.records_count] for part in found],
+            self.cluster.reactor.now_us() - began_us >= WAIT_MS * 1000,
+        )
+
+    def ask(self, *offsets, **options):
+        return self.cluster.run(self.fetch(*offsets, **options))
+
+
+@pytest.mark.parametrize("tier", ["memory", "disk", "object store"])
+def test_one_fetch_reaches_the_record_behind_a_gap_of_many_files(tier):
+    tiered = {ENABLE: "true", "local.retention.bytes": "1"}
+    copy = Copy(tiered if tier == "object store" else None)
+    copy.record()
+    copy.gap(20 * SPAN_MAX)
+    large = copy.record(LARGE)
+    copy.gap()
+    last = copy.record()
+    copy.move_to(tier)
+    for isolation_level, limit in (0, 1), (1, LIMIT):
+        for offset, wanted in (9 * SPAN_MAX, large), (1, large), (large + 1, last):
+            found = copy.ask(offset, limit=limit, isolation_level=isolation_level)
+            assert found.records == [[wanted]]
+    check_loops(copy.cluster)
+
+
+def test_an_empty_batch_only_comes_last():
+    copy = Copy()
+    offsets = []
+    for _ in range(2):
+        copy.gap(3)
+        copy.gap()
+        offsets.append(copy.record())
+    copy.gap()
+    copy.gap(5)
+    assert copy.ask(0) == ([offsets], [[copy.ends[0]]], False)
+
+
+def test_only_the_first_partition_with_data_exceeds_the_limits():
+    copy = Copy()
+    for partition in 0, 1:
+        copy.gap(partition=partition)
+        copy.record(LARGE, partition)
+    assert copy.ask(0, 0) == ([[1], []], [[], []], False)
+    assert copy.ask(2, 0) == ([[], [1]], [[], []], False)
+
+
+def test_a_long_gap_is_read_in_many_passes_and_only_once(monkeypatch):
+    copy = Copy()
+    copy.gap(60 * SPAN_MAX)
+    offset = copy.record()
+    passes, read = [], PartitionLog.read_batches
+    budget = copy.broker.broker.manager.readers.budget
+
+    def counted(log, *arguments, **options):
+        passes.append(budget.spent)
+        return read(log, *arguments, **options)
+
+    monkeypatch.setattr(PartitionLog, "read_batches", counted)
+    assert copy.ask(0).records == [[offset]]
+    assert passes.count(0) > 5, "the read budget begins again in each pass"
+    passes.clear()
+    assert copy.ask(0).records == [[offset]]
+    assert len(passes) == 1
+
+
+def test_the_end_of_the_log_is_sent_at_once_and_then_waited_at():
+    copy = Copy()
+    copy.record()
+    copy.gap(20 * SPAN_MAX)
+    end = [[copy.ends[0]]]
+    assert copy.ask(1) == ([[]], end, False)
+    assert copy.ask(1) == ([[]], end, True)
+    assert copy.ask(1, client=copy.cluster.client()) == ([[]], end, False)
+    copy.gap()
+    assert copy.ask(1) == ([[]], [[copy.ends[0]]], False)
+    waiting = copy.cluster.spawn(copy.fetch(1, client=copy.client))
+    copy.client = copy.cluster.client()
+    offset = copy.record()
+
+    async def answer():
+        return await waiting
+
+    assert copy.cluster.run(answer()) == ([[offset]], [[]], False)
+
+
+def test_old_versions_get_a_record_before_their_offset_with_the_end_of_the_log():
+    copy = Copy()
+    copy.gap(5)
+    assert copy.ask(3, version=10) == ([[2]], [[5]], False)
+    assert copy.ask(3, version=10) == ([[2]], [[5]], True)
+    assert copy.ask(3, version=11).records == copy.ask(0, version=10).records == [[]]
+
+
+def test_a_partition_that_is_waited_at_holds_up_no_other():
+    copy = Copy()
+    copy.gap()
+    copy.record(LARGE, 1)
+    copy.record(10, 1)
+    assert copy.ask(0, 0) == ([[], []], [[1], []], False)
+    assert copy.ask(0, 0) == ([[], [0]], [[1], []], False)
+    assert copy.ask(0, 0, max_bytes=LIMIT) == ([[], [0]], [[], []], False)
+    assert copy.ask(0, 1, min_bytes=1000) == ([[], [1]], [[1], []], True)
