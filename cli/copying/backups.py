@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import dataclasses
 import os
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
@@ -27,6 +27,7 @@ from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.files import STORE, USERS
 from partitions.copy.backup.layout import RecoveryPoint
 from partitions.copy.backup.loss_warnings import offsets_of
+from partitions.copy.backup.packed import BLOCK_ITEMS, batched
 from partitions.copy.backup.plan import RestoreSelection
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.restore import BackupRestore, RestoreOptions
@@ -44,6 +45,7 @@ from partitions.copy.model import (
     SourceTopic,
     TopicSelection,
 )
+from partitions.copy.phases import Phase
 from partitions.errors import KafkaError
 from partitions.tools.admin.connecting import long_running, security
 from partitions.tools.target import Target
@@ -197,32 +199,43 @@ async def follow(
 # --- list, verify, prune
 
 
-async def points(location: BackupLocation, limit: int) -> list[Document]:
+async def points(location: BackupLocation, limit: int) -> Iterable[Document]:
     """Return a summary of each of the newest `limit` recovery points, or of all if it is 0, oldest
     first."""
-    repository, rows = _repository(location), list[Document]()
+    repository, phase = _repository(location), Phase()
+    rows = repository.packed(Document)
+    new_rows: list[Document] = []
 
     def visit(key: str, point: RecoveryPoint | BackupDamaged) -> None:
-        is_read = isinstance(point, RecoveryPoint)
-        problems = (
-            [*[str(f) for f in point.faults if not f.is_cured], *point.description.denied]
-            if isinstance(point, RecoveryPoint)
-            else [str(point)]
-        )
-        rows.append(
-            {
-                "time": iso(layout.time_of(key)),
-                "cluster_id": point.description.cluster_id
-                if isinstance(point, RecoveryPoint)
-                else None,
-                **_contents(point if isinstance(point, RecoveryPoint) else None),
-                "state": "damaged" if not is_read else "faults" if problems else "ok",
-                "problems": list(dict.fromkeys(problems)),
-            }
-        )
+        new_rows.append(_point(key, point))
 
-    await history.each_point(repository, await history.point_keys(repository, limit), visit)
+    async def read() -> None:
+        keys = await history.point_keys(repository, limit)
+        phase.begin(history.READING, len(keys))
+        for some in batched(keys, BLOCK_ITEMS):
+            await history.each_point(repository, some, visit, phase)
+            rows.extend(new_rows)
+            new_rows.clear()
+
+    await running.beside(read(), running.tell_progress(phase.sentence))
     return rows
+
+
+def _point(key: str, point: RecoveryPoint | BackupDamaged) -> Document:
+    if isinstance(point, BackupDamaged):
+        cluster_id, contents = None, _contents(None)
+        state, problems = "damaged", [str(point)]
+    else:
+        cluster_id, contents = point.description.cluster_id, _contents(point)
+        problems = [*[str(f) for f in point.faults if not f.is_cured], *point.description.denied]
+        state = "faults" if problems else "ok"
+    return {
+        "time": iso(layout.time_of(key)),
+        "cluster_id": cluster_id,
+        **contents,
+        "state": state,
+        "problems": list(dict.fromkeys(problems)),
+    }
 
 
 async def topics(location: BackupLocation, on_damage: Callable[[str], None]) -> list[Document]:
@@ -253,7 +266,10 @@ async def topics(location: BackupLocation, on_damage: Callable[[str], None]) -> 
             ]
         )
 
-    await history.each_point(repository, sorted({*deleted.values()}), visit)
+    last_points, phase = sorted({*deleted.values()}), Phase()
+    phase.begin(history.READING, len(last_points))
+    work = history.each_point(repository, last_points, visit, phase)
+    await running.beside(work, running.tell_progress(phase.sentence))
     return sorted(rows, key=lambda row: (row["topic"], row["time"]))
 
 
@@ -277,15 +293,21 @@ def _topic(
 async def verify(location: BackupLocation, passphrase: str | None, rate: int | None) -> Document:
     """Read and check every object that the backup's recovery points need, and return the
     findings."""
-    sizes = [0]
+    sizes, phase = [0], Phase()
     work = verification.verify(
         _repository(location),
         passphrase=passphrase_of(passphrase),
         bytes_per_second=rate,
         on_progress=lambda size: sizes.__setitem__(0, size),
+        phase=phase,
     )
-    progress = running.tell_progress(lambda: f"{sizes[0] / 1e6:,.1f} MB are verified")
-    found = await running.beside(work, progress)
+
+    def sentence() -> str | None:
+        if not sizes[0]:
+            return phase.sentence()
+        return f"{phase.sentence()}; {sizes[0] / 1e6:,.1f} MB are verified"
+
+    found = await running.beside(work, running.tell_progress(sentence))
     return found._asdict() | {"faults": _faults(found.faults)}
 
 
@@ -296,8 +318,9 @@ async def prune(
     objects = open_objects(location)
     repository = Repository(objects, TrioSockets(running.CLIENT_ID), ScratchFile)
     before_ms = None if older_than_ms is None else repository.network.wall_ms() - older_than_ms
-    work = pruning.prune(repository, before_ms=before_ms, keep=keep, dry_run=dry_run)
-    found = await running.beside(work, running.tell_progress(lambda: "pruning"))
+    phase = Phase()
+    work = pruning.prune(repository, before_ms=before_ms, keep=keep, dry_run=dry_run, phase=phase)
+    found = await running.beside(work, running.tell_progress(phase.sentence))
     is_versioned: bool | None = False
     if found.bytes:
         for marker in (await repository.listed(layout.SOURCES))[:1]:

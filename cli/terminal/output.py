@@ -13,13 +13,15 @@ import errno
 import io
 import os
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain, islice
 from typing import Any, TextIO
 
 from metadata.input.text import LAYOUT, printable, printable_json
 from partitions.tools.errors import Failed, SettingsRefused
 
 _WRITE_ERRORS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO)
+STYLED_ROWS_MAX = 1000
 
 Row = Mapping[str, Any]
 
@@ -124,10 +126,14 @@ def emit_json(document: object) -> None:
 
 
 def _write_json(stream: TextIO, document: object) -> None:
+    _write_line(stream, _json_for(stream, document))
+
+
+def _json_for(stream: TextIO, document: object) -> str:
     import json
 
     is_utf8 = (stream.encoding or "utf-8").lower() == "utf-8"
-    _write_line(stream, printable_json(json.dumps(document, ensure_ascii=not is_utf8)))
+    return printable_json(json.dumps(document, ensure_ascii=not is_utf8))
 
 
 def emit_rows(output: str, rows: Sequence[Row], columns: Mapping[str, str]) -> None:
@@ -141,11 +147,35 @@ def emit_rows(output: str, rows: Sequence[Row], columns: Mapping[str, str]) -> N
         echo(*table_lines(rows, columns))
 
 
+def emit_many_rows(output: str, rows: Iterable[Row], columns: Mapping[str, str]) -> None:
+    """Print records like `emit_rows`, without holding them all. `rows` is read several times.
+
+    A terminal's styled table is built in memory, so a long one is printed plain.
+    """
+    first = list(islice(rows, STYLED_ROWS_MAX + 1))
+    if len(first) <= STYLED_ROWS_MAX:
+        emit_rows(output, first, columns)
+    elif output == "json":
+        for number, row in enumerate(rows):
+            sys.stdout.write((", " if number else "[") + _json_for(sys.stdout, dict(row)))
+        _write_line(sys.stdout, "]")
+    else:
+        for line in _aligned(rows, columns):
+            echo(line)
+
+
 def table_lines(rows: Sequence[Row], columns: Mapping[str, str]) -> list[str]:
     """Return the titles and the records as lines of aligned columns, which are never truncated."""
-    lines = [list(columns.values()), *_cells(rows, columns)]
-    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
-    return ["  ".join(map(str.ljust, line, widths)).rstrip() for line in lines]
+    return list(_aligned(rows, columns))
+
+
+def _aligned(rows: Iterable[Row], columns: Mapping[str, str]) -> Iterator[str]:
+    titles = list(columns.values())
+    widths = [len(title) for title in titles]
+    for line in _cells(rows, columns):
+        widths = [max(width, len(cell)) for width, cell in zip(widths, line, strict=True)]
+    for line in chain([titles], _cells(rows, columns)):
+        yield "  ".join(map(str.ljust, line, widths)).rstrip()
 
 
 def emit_record(output: str, record: Row) -> None:
@@ -168,11 +198,11 @@ def _cell(value: Any) -> str:
     return printable(value)
 
 
-def _cells(rows: Sequence[Row], columns: Mapping[str, str]) -> list[list[str]]:
-    return [[_cell(row.get(key)) for key in columns] for row in rows]
+def _cells(rows: Iterable[Row], columns: Mapping[str, str]) -> Iterator[list[str]]:
+    return ([_cell(row.get(key)) for key in columns] for row in rows)
 
 
-def _emit_rich(titles: list[str], cells: list[list[str]]) -> None:
+def _emit_rich(titles: list[str], cells: Iterable[list[str]]) -> None:
     from rich import box
     from rich.console import Console
     from rich.table import Table

@@ -181,7 +181,8 @@ class SourceTopic(Struct, frozen=True, kw_only=True):
     @property
     def is_compacted(self) -> bool:
         """Return whether the topic's `cleanup.policy` includes compaction."""
-        return "compact" in self.effective.get("cleanup.policy", "")
+        inherited = self.inherited.get("cleanup.policy", "")
+        return "compact" in self.settings.get("cleanup.policy", inherited)
 
     @property
     def tombstones_ms(self) -> int | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -10,7 +11,7 @@ import click
 from cli.commands.backup.options import location_options, passphrase_option, rate_option
 from cli.input.values import Duration
 from cli.shared_options import output_option
-from cli.terminal.output import emit_record, emit_rows, note
+from cli.terminal.output import emit_many_rows, emit_record, note
 from partitions.tools.errors import Failed, Invalid
 
 if TYPE_CHECKING:
@@ -56,13 +57,14 @@ def list_(location: BackupLocation, topics: bool, limit: int, output: str) -> No
     from cli.copying import backups, running
 
     damage: list[str] = []
+    rows: Iterable[backups.Document]
     if topics:
         rows = running.run(partial(backups.topics, location, damage.append))
         if output != "json":
             rows = [row | {"deleted": "left out"} if row["left_out"] else row for row in rows]
     else:
         rows = running.run(partial(backups.points, location, limit))
-    emit_rows(output, rows, TOPIC_COLUMNS if topics else POINT_COLUMNS)
+    emit_many_rows(output, rows, TOPIC_COLUMNS if topics else POINT_COLUMNS)
     if output != "json":
         for row in rows:
             for text in row["problems"]:

@@ -13,9 +13,12 @@ from partitions.copy.backup.layout import RecoveryPoint
 from partitions.copy.backup.packed import PackedList, batched
 from partitions.copy.backup.repository import AT_ONCE, Repository
 from partitions.copy.model import BackupDamaged
+from partitions.copy.phases import Phase
 
 CLOCK_ERROR_MS: Final = 15 * 60_000
 """If clocks differ by more than this, one of them counts as wrong."""
+READING: Final = "reading recovery points"
+"""The name of the phase in which a command runs `each_point`."""
 SAMPLES: Final = 128
 """A search for a former setting reads about this many recovery points, and more around changes."""
 
@@ -48,8 +51,21 @@ def index_at(keys: Iterable[str], time_ms: int) -> int:
 async def point_or_damage(repository: Repository, key: str) -> RecoveryPoint | BackupDamaged:
     """Read a recovery point. If it is missing or damaged, return the error instead of raising
     it."""
+    return _decode(key, await _download(repository, key))
+
+
+async def _download(repository: Repository, key: str) -> bytes | BackupDamaged:
     try:
-        return await repository.point(key)
+        return await repository.get(key, layout.POINT_BYTES_MAX)
+    except BackupDamaged as error:
+        return BackupDamaged(str(error))
+
+
+def _decode(key: str, data: bytes | BackupDamaged) -> RecoveryPoint | BackupDamaged:
+    if isinstance(data, BackupDamaged):
+        return data
+    try:
+        return layout.decode_point(key, data)
     except BackupDamaged as error:
         return BackupDamaged(str(error))
 
@@ -58,13 +74,19 @@ async def each_point(
     repository: Repository,
     keys: Iterable[str],
     visit: Callable[[str, RecoveryPoint | BackupDamaged], None],
+    phase: Phase | None = None,
 ) -> None:
-    """Call `visit` with each key and its recovery point or read error, in order, keeping few points
-    in memory."""
+    """Call `visit` with each key and its recovery point or read error, in order.
+
+    Several points are downloaded at a time, but they are decoded one by one, because a decoded
+    point takes some fifty times as much memory. Each point advances `phase`.
+    """
     for some in batched(keys, AT_ONCE):
-        found = await repository.each(partial(point_or_damage, repository, key) for key in some)
-        for key, point in zip(some, found, strict=True):
-            visit(key, point)
+        found = await repository.each(partial(_download, repository, key) for key in some)
+        for key, data in zip(some, found, strict=True):
+            visit(key, _decode(key, data))
+        if phase is not None:
+            phase.advance(len(some))
 
 
 async def last_intact(

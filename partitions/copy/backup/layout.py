@@ -45,6 +45,9 @@ VERSION_KEY: Final = f"{POINTS}/{'9' * 15}_{crc32c(VERSION_DATA):08x}.json.gz"
 """The key of an object that contains {"version":2} in gzip. A release that only knows version 1 of
 the format takes it for the newest recovery point, and refuses the backup."""
 POINT_BYTES_MAX: Final = 256 * 1024 * 1024
+_OWN_VERSION: Final = b'{"version":%d,' % VERSION
+"""The beginning of the JSON that this release writes. It saves parsing a large text twice."""
+_TOPIC_ID: Final = re.compile("[0-9a-f]{32}")
 _DENIED_IN_VERSION_1: Final = ("the key-value store", "this user may not read the group")
 _GZIP: Final = 31
 """zlib's `wbits` for the gzip format."""
@@ -143,11 +146,10 @@ class RecoveryPoint(Struct, frozen=True, kw_only=True):
         """Yield four things for each partition in this recovery point: its topic, its id, where the
         backup stores its records, and their offset range."""
         for topic in self.description.topics:
-            for (topic_partition, span), copy in zip(
-                topic.spans(), self.copies[topic.id], strict=True
-            ):
+            pairs = zip(topic.partitions, self.copies[topic.id], strict=True)
+            for number, (span, copy) in enumerate(pairs):
                 if span and copy:
-                    yield topic, topic_partition, copy, span
+                    yield topic, SourcePartition(topic.id, number), copy, span
 
 
 class _Versioned(Struct):
@@ -362,15 +364,20 @@ def decode(key: str, data: bytes, kind: type[T]) -> T:
     format is too new."""
     try:
         text = zlib.decompressobj(_GZIP).decompress(data, POINT_BYTES_MAX)
-        version = msgspec.json.decode(text, type=_Versioned).version
-        if version > VERSION:
-            raise CopyRefused(
-                f"{key} has version {version} of the format, and this release reads up to "
-                f"{VERSION}: use a later release"
-            )
+        if not text.startswith(_OWN_VERSION):
+            _check_version(key, text)
         return msgspec.json.decode(text, type=kind)
     except (zlib.error, ValueError, RecursionError) as error:
         raise BackupDamaged(f"the object {key} cannot be read: {error}") from error
+
+
+def _check_version(key: str, text: bytes) -> None:
+    version = msgspec.json.decode(text, type=_Versioned).version
+    if version > VERSION:
+        raise CopyRefused(
+            f"{key} has version {version} of the format, and this release reads up to "
+            f"{VERSION}: use a later release"
+        )
 
 
 def encode_point(number: int, point: RecoveryPoint) -> tuple[str, bytes]:
@@ -391,7 +398,7 @@ def decode_point(key: str, data: bytes) -> RecoveryPoint:
     point = decode(key, data, RecoveryPoint)
     for topic in point.description.topics:
         has = [each is not None for each in point.copies.get(topic.id, ())]
-        is_id = re.fullmatch("[0-9a-f]{32}", topic.id)
+        is_id = _TOPIC_ID.fullmatch(topic.id)
         if not is_id or has != [each is not None for each in topic.partitions]:
             raise BackupDamaged(f"the recovery point {key} contradicts itself about {topic.name}")
     if point.version == 1:

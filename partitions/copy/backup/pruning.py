@@ -20,7 +20,7 @@ condemned, and safety does not depend on them.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import islice, takewhile
 from typing import Final, NamedTuple
@@ -31,12 +31,13 @@ from partitions.copy.backup.cycles import Outdated
 from partitions.copy.backup.decisions import DecisionLog, Decisions
 from partitions.copy.backup.holdings import MISSES_MAX, Holdings, extend_from_earlier, holdings_in
 from partitions.copy.backup.layout import RecoveryPoint
-from partitions.copy.backup.packed import PackedList
+from partitions.copy.backup.packed import PackedList, batched
 from partitions.copy.backup.repository import ObjectAccessDenied, Repository
 from partitions.copy.findings import cure_text, some_of
 from partitions.copy.model import BackupDamaged, CopyFaultKind, CopyUnavailable, SourcePartition
+from partitions.copy.phases import Phase
 from partitions.copy.retention import KEEP_OPTIONS
-from partitions.object_stores.seam import ObjectInfo
+from partitions.object_stores.seam import PAGE_OBJECTS_MAX, ObjectInfo
 from raftlog.thresholds import threshold
 
 ATTEMPTS: Final = 5
@@ -69,17 +70,23 @@ class Pruned(NamedTuple):
 
 
 async def prune(
-    repository: Repository, *, before_ms: int | None, keep: int = 1, dry_run: bool = False
+    repository: Repository,
+    *,
+    before_ms: int | None,
+    keep: int = 1,
+    dry_run: bool = False,
+    phase: Phase | None = None,
 ) -> Pruned:
     """Remove the recovery points and objects that are no longer wanted. Raises CopyError.
 
     The newest `keep` points stay, and so do those that a restore to any time from `before_ms` on
     needs.
     """
+    phase = phase or Phase()
     for _ in range(ATTEMPTS - 1):
         with suppress(Outdated):
-            return await _Prune(repository, dry_run).run(before_ms, keep)
-    return await _Prune(repository, dry_run).run(before_ms, keep)
+            return await _Prune(repository, dry_run, phase).run(before_ms, keep)
+    return await _Prune(repository, dry_run, phase).run(before_ms, keep)
 
 
 class _Needs:
@@ -104,8 +111,9 @@ class _Needs:
             return
         self._earlier_files |= {f.key for f in point.files.values() if f.key < self._files_from}
         self.names |= {topic.id: topic.name for topic in point.description.topics}
+        is_published = layout.is_point(key)
         for topic in point.description.topics:
-            if layout.is_point(key) and topic.name != point.description.registry:
+            if is_published and topic.name != point.description.registry:
                 is_compacted = topic.is_compacted
                 first = self.first_compacted if is_compacted else self.first_uncompacted
                 first[topic.id] = min(key, first.get(topic.id, key))
@@ -128,8 +136,9 @@ class _Prune:
     """One attempt to prune a backup. It raises Outdated if a concurrent prune removes more recovery
     points."""
 
-    def __init__(self, repository: Repository, dry_run: bool) -> None:
+    def __init__(self, repository: Repository, dry_run: bool, phase: Phase) -> None:
         self._repository = repository
+        self._phase = phase
         self._dry_run = dry_run
         self._log = DecisionLog(repository)
         self._notices: list[str] = []
@@ -139,20 +148,18 @@ class _Prune:
     async def run(self, before_ms: int | None, keep: int) -> Pruned:
         repository = self._repository
         # Step 1 (see the module's docstring): find out what is needed, and what is spare.
+        self._phase.begin("choosing the recovery points to keep")
         decided = published = await self._log.read()
         markers, points = await repository.markers(), await repository.points()
         oldest = await self._oldest_kept(points, decided, before_ms, keep)
         old = repository.packed(str, takewhile(oldest.key.__gt__, _keys(points)))
         kept, removed = _Needs(oldest.key), _Needs()
         await self._read_drafts(kept, oldest.key, _without_points(markers, points))
+        self._phase.begin(history.READING, len(points))
         await self._read_points(kept, oldest.key, _keys(points))
-        await history.each_point(repository, old, removed.add)
+        await history.each_point(repository, old, removed.add, self._phase)
         self._notices += _compaction_notices(kept, removed)
-        spare = repository.packed(ObjectInfo)
-        for folder in (layout.FILES, layout.RECORDS):
-            await repository.each_page(
-                folder, lambda page: spare.extend([e for e in page if kept.can_spare(e.key)])
-            )
+        spare = await self._list_spare(kept)
         news = _condemned(spare, kept, removed, oldest)
         decided = decided.merged(news)
         has_work = old or self._log.damage or any(_doomed(spare, decided, kept))
@@ -167,8 +174,10 @@ class _Prune:
             await self._look_again(kept, oldest.key, points)
             # Step 4. Points go before their segments, so that a crash leaves no point whose records
             # are missing.
-            await repository.delete(old, self._on_denied)
-            await repository.delete(_keys(_doomed(spare, decided, kept)), self._on_denied)
+            self._phase.begin("deleting recovery points", len(old))
+            await self._delete(old)
+            self._phase.begin("deleting objects")
+            await self._delete(_keys(_doomed(spare, decided, kept)))
         if not self._dry_run:
             with suppress(CopyUnavailable):  # Markers do no harm if they stay.
                 finished = _finished(markers, points, published.oldest_point)
@@ -181,6 +190,23 @@ class _Prune:
         gone, left = sum(key not in self._refused for key in old), len(points) - len(old)
         refusals = len(self._refused), self._refusal
         return Pruned(gone, left, count, size, topics, self._notices, *refusals)
+
+    async def _list_spare(self, kept: _Needs) -> PackedList[ObjectInfo]:
+        spare = self._repository.packed(ObjectInfo)
+
+        def visit(page: Sequence[ObjectInfo]) -> None:
+            spare.extend([each for each in page if kept.can_spare(each.key)])
+            self._phase.advance(len(page))
+
+        self._phase.begin("listing objects")
+        for folder in (layout.FILES, layout.RECORDS):
+            await self._repository.each_page(folder, visit)
+        return spare
+
+    async def _delete(self, keys: Iterable[str]) -> None:
+        for some in batched(keys, PAGE_OBJECTS_MAX):
+            await self._repository.delete(some, self._on_denied)
+            self._phase.advance(len(some))
 
     def _on_denied(self, key: str, error: ObjectAccessDenied) -> None:
         """Record that the object store has denied the deletion of `key`. The object stays marked as
@@ -319,6 +345,7 @@ class _Prune:
             kept, oldest_key, _without_points(await self._repository.markers(), seen)
         )
         now = await self._repository.points()
+        self._phase.begin("reading new recovery points")
         await self._read_points(kept, oldest_key, _difference(_keys(now), _keys(seen)))
 
     async def _read_drafts(self, kept: _Needs, oldest_key: str, point_keys: Iterable[str]) -> None:
@@ -343,7 +370,8 @@ class _Prune:
                 return
 
     async def _read_points(self, kept: _Needs, oldest_key: str, keys: Iterable[str]) -> None:
-        await history.each_point(self._repository, filter(oldest_key.__le__, keys), kept.add)
+        wanted = filter(oldest_key.__le__, keys)
+        await history.each_point(self._repository, wanted, kept.add, self._phase)
         # A concurrent prune that keeps fewer points may have deleted some of these. That is not
         # damage, so it is checked first.
         if (await self._log.read()).oldest_point > oldest_key:

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass, field
+from functools import cache
 from itertools import islice
 from typing import Final, TypeVar
 
@@ -548,13 +549,15 @@ class BackupRestore:
         if whole and (history := await self._saved.history(whole.id, whole=True)):
             self._add_schemas(whole, history.for_all())
         self.additions.check(self._registry)
+        # Most topics share a history, and these questions take a look at all of its schemas.
+        clashes = cache(lambda history: history.clashes_with(self._registry))
+        is_within = cache(lambda history: history.is_within(self._registry))
         for topic in topics:
             history = await self._saved.history(topic.id)
             # Records may also name a schema that the source has deleted.
-            if history and (not whole or history.clashes_with(self._registry)):
+            if history and (not whole or clashes(history)):
                 # If the cluster has all saved schemas already, no record has to be read.
-                is_within = history.is_within(self._registry)
-                used = set() if is_within else await self._saved.used_by(topic, history)
+                used = set() if is_within(history) else await self._saved.used_by(topic, history)
                 name = self.plan.origins[topic.id].topic.name
                 self._add_schemas(topic, history.for_topic(name, topic.name, used))
         self._adds_schemas = bool([*self.additions.lacking(self._registry, self._schema_differs)])

@@ -13,7 +13,7 @@ from partitions.copy.backup import history, layout
 from partitions.copy.backup.decisions import DecisionLog
 from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.layout import BackupFile, BackupSegment, RecoveryPoint
-from partitions.copy.backup.packed import PackedList, batched
+from partitions.copy.backup.packed import BLOCK_ITEMS, PackedList, batched
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import read_segment
 from partitions.copy.comparison import compare
@@ -27,6 +27,7 @@ from partitions.copy.model import (
     SourcePartition,
 )
 from partitions.copy.pace import CopyPace
+from partitions.copy.phases import Phase
 
 BATCH: Final = 1000
 _Copy = tuple[SourcePartition, int]
@@ -57,13 +58,15 @@ async def verify(
     passphrase: Passphrase | None = None,
     bytes_per_second: int | None = None,
     on_progress: Callable[[int], None] = lambda size: None,
+    phase: Phase | None = None,
 ) -> Verified:
     """Read and check every object that any recovery point needs. `on_progress` is called with the
     bytes read so far."""
+    phase = phase or Phase()
     keys = await history.point_keys(repository)
     reader = _Reader(repository, CopyPace(repository.network, bytes_per_second), on_progress)
-    needs = await _needs_of(repository, keys)
-    await reader.read(needs)
+    needs = await _needs_of(repository, keys, phase)
+    await reader.read(needs, phase)
     log = DecisionLog(repository)
     # A concurrent prune removes objects, which looks like damage. So judge the findings again by
     # the points that remain, and start over if none of those that were read remains.
@@ -72,11 +75,11 @@ async def verify(
     ):
         keys = repository.packed(str, (key for key in keys if key >= oldest))
         if keys:
-            needs = await _needs_of(repository, keys)
+            needs = await _needs_of(repository, keys, phase)
             continue
         keys = await history.point_keys(repository)
-        needs = await _needs_of(repository, keys)
-        await reader.read(needs)
+        needs = await _needs_of(repository, keys, phase)
+        await reader.read(needs, phase)
     damage = [*log.damage, *needs.damage]
     damage += {reader.damage[each.key]: None for each in needs.files if each.key in reader.damage}
     if passphrase is not None and reader.sealed is not None:
@@ -84,9 +87,7 @@ async def verify(
             passphrase.decrypt(reader.sealed)
         except CopyRefused as error:
             damage.append(str(error))
-    lost = [
-        (copy, cause) for copy, cause in reader.lost if _overlaps(needs.spans.get(copy, ()), cause)
-    ]
+    lost = [(copy, cause) for copy, cause in reader.lost if _overlaps(needs.spans_of(copy), cause)]
     faults = [
         CopyFault(
             topic=needs.names[topic_partition.topic_id],
@@ -134,10 +135,13 @@ def _overlaps(spans: Iterable[OffsetSpan], cause: CopyFaultCause) -> bool:
 class _Needs:
     """Collects the offset ranges and files that a series of recovery points refers to."""
 
-    def __init__(self, files: PackedList[BackupFile]) -> None:
+    def __init__(self, repository: Repository) -> None:
+        self._repository = repository
         self.spans: dict[_Copy, list[OffsetSpan]] = {}
+        """The latest ranges of each copy. `pack` moves the others to `_packed_spans`."""
+        self._packed_spans: dict[_Copy, PackedList[OffsetSpan]] = {}
         self.names: dict[str, str] = {}
-        self.files = files
+        self.files = repository.packed(BackupFile)
         self.new_files: list[BackupFile] = []
         self.missed: list[CopyFault] = []
         """The records that the source deleted between two recovery points, before the backup had
@@ -158,15 +162,38 @@ class _Needs:
             self.names[topic.id] = topic.name
             if span.start < span.end:
                 spans = self.spans.setdefault((partition, copy.generation), [])
-                spans[-1:] = _joined([*spans[-1:], span])
+                if spans and spans[-1].start <= span.start <= spans[-1].end:
+                    spans[-1] = OffsetSpan(spans[-1].start, max(spans[-1].end, span.end))
+                else:
+                    spans.append(span)
+
+    def pack(self) -> None:
+        """Compress the lists that grow with the number of recovery points.
+
+        A partition gets a further range with each point if its records are deleted as soon as they
+        are read, as Kafka Streams does it.
+        """
+        self.files.extend(self.new_files)
+        self.new_files = []
+        for copy, spans in self.spans.items():
+            if len(spans) > 1:
+                if copy not in self._packed_spans:
+                    self._packed_spans[copy] = self._repository.packed(OffsetSpan)
+                self._packed_spans[copy].extend(spans[:-1])
+                del spans[:-1]
+
+    def spans_of(self, copy: _Copy) -> Iterator[OffsetSpan]:
+        """Yield the needed ranges of a copy, in any order. They may overlap."""
+        yield from self._packed_spans.get(copy, ())
+        yield from self.spans.get(copy, ())
 
 
-async def _needs_of(repository: Repository, keys: Iterable[str]) -> _Needs:
-    needs = _Needs(repository.packed(BackupFile))
-    for some in batched(keys, BATCH):
-        await history.each_point(repository, some, needs.add)
-        needs.files.extend(needs.new_files)
-        needs.new_files = []
+async def _needs_of(repository: Repository, keys: PackedList[str], phase: Phase) -> _Needs:
+    needs = _Needs(repository)
+    phase.begin(history.READING, len(keys))
+    for some in batched(keys, BLOCK_ITEMS):
+        await history.each_point(repository, some, needs.add, phase)
+        needs.pack()
     return needs
 
 
@@ -207,15 +234,19 @@ class _Reader:
         self._pace = pace
         self._on_progress = on_progress
 
-    async def read(self, needs: _Needs) -> None:
+    async def read(self, needs: _Needs, phase: Phase) -> None:
         self.lost, self.damage = [], {}
-        for copy, spans in needs.spans.items():
+        phase.begin("verifying partitions", len(needs.spans))
+        for copy in needs.spans:
             segments = await self._repository.segments(layout.folder_of(*copy))
-            for some in batched(_within(segments, _joined(spans)), BATCH):
+            for some in batched(_within(segments, _joined(needs.spans_of(copy))), BATCH):
                 causes = await self._repository.each(partial(self._check, each) for each in some)
                 self.lost += [(copy, cause) for cause in causes if cause]
+            phase.advance()
+        phase.begin("verifying the files of users and of the key-value store", len(needs.files))
         for file in needs.files:
             self.objects += 1
+            phase.advance()
             try:
                 data = await self._repository.get(file.key, file.size)
             except BackupDamaged as error:

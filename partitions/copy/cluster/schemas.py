@@ -7,10 +7,11 @@ meanwhile.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Set
 from contextlib import closing, nullcontext, suppress
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cached_property
 from typing import Final
 
 from msgspec import MsgspecError
@@ -34,7 +35,11 @@ Id = tuple[str, int]
 
 class RegistryHistory:
     """Replays a schema registry's topic, and keeps both the final state and every subject version
-    that ever existed."""
+    that ever existed.
+
+    Apply all records before asking anything. A restore asks once for each topic, so the answers
+    come from indexes, which the first question builds.
+    """
 
     def __init__(self) -> None:
         self.state = RegistryState()
@@ -77,10 +82,24 @@ class RegistryHistory:
         every = (each.schema for own in self.ever.values() for each in own.values())
         return any((there := _find(state, each)) and not is_same(there, each) for each in every)
 
-    def known(self) -> set[int | bytes]:
+    def known(self) -> Set[int | bytes]:
         """Return the ids and GUIDs of all schemas that the registry has ever had."""
-        every = [each.schema for own in self.ever.values() for each in own.values()]
-        return {each.id for each in every} | {each.guid for each in every}
+        return self._ids_by_name.keys()
+
+    @cached_property
+    def _ids_by_name(self) -> dict[int | bytes, list[tuple[int, Id]]]:
+        """For each id and GUID by which a record may name a schema, the matching keys of `ever`,
+        each with its position there."""
+        found: dict[int | bytes, list[tuple[int, Id]]] = {}
+        for position, (schema_id, versions) in enumerate(self.ever.items()):
+            guids = {each.schema.guid for each in versions.values()}
+            for name in (schema_id[1], *guids):
+                found.setdefault(name, []).append((position, schema_id))
+        return found
+
+    @cached_property
+    def _all_versions(self) -> dict[tuple[str, int], SubjectVersion]:
+        return {key: each for own in self.ever.values() for key, each in own.items()}
 
     def for_topic(self, name: str, new_name: str, used: Collection[int | bytes]) -> Additions:
         """Return the schemas that a restored topic needs.
@@ -97,7 +116,9 @@ class RegistryHistory:
         }
         found = [each for subject in subjects for each in state.versions(subject, deleted=True)]
         numbers = {each.schema.id for each in found}
-        for (context, number), ever in self.ever.items():
+        candidates = {each for name in used for each in self._ids_by_name.get(name, ())}
+        for _, (context, number) in sorted(candidates):
+            ever = self.ever[context, number]
             schema = state.context(context).schemas.get(number)
             versions = state.uses(schema, deleted=True) if schema else [*ever.values()]
             if number not in numbers and (number in used or versions[0].schema.guid in used):
@@ -128,11 +149,7 @@ class RegistryHistory:
         return (version.subject, version.number) in self.added_later
 
     def _referred(self, versions: list[SubjectVersion]) -> list[SubjectVersion]:
-        known = {
-            subject_version: each
-            for own in self.ever.values()
-            for subject_version, each in own.items()
-        }
+        known = self._all_versions
         found: dict[tuple[str, int], SubjectVersion] = {}
         waiting = list(versions)
         while waiting:
@@ -283,23 +300,27 @@ class Additions:
         }
         taken = self._diverged_subjects(state)
         written: dict[tuple[str, int], Id] = {}
+        written_ids: set[Id] = set()
+        last_numbers: dict[str, int] = {}
+        for each in self.versions:
+            last_numbers[each.subject] = max(each.number, last_numbers.get(each.subject, 0))
         for each in sorted(self.versions, key=lambda each: (each.schema.id, each.number)):
             subject_version, own = (each.subject, each.number), _id(each.schema)
             is_free = not state.version(*subject_version) and subject_version not in written
             if is_free and (each.subject not in taken or subject_version in referred):
                 written[subject_version] = own
+                written_ids.add(own)
                 yield records.schema(
                     *subject_version, replace(each.schema.value, deleted=each.is_deleted)
                 )
             elif each.subject in taken or written.get(subject_version, own) != own:
                 differs(f"subject {each.subject} has other versions here, and keeps its latest")
-                if not _find(state, each.schema) and own not in written.values():
-                    subject_versions = [*written, *[(v.subject, v.number) for v in self.versions]]
-                    last = max(
-                        [number for subject, number in subject_versions if subject == each.subject]
-                    )
-                    subject_version = each.subject, max(last + 1, state.next_version(each.subject))
+                if not _find(state, each.schema) and own not in written_ids:
+                    number = max(last_numbers[each.subject] + 1, state.next_version(each.subject))
+                    last_numbers[each.subject] = number
+                    subject_version = each.subject, number
                     written[subject_version] = own
+                    written_ids.add(own)
                     yield records.schema(*subject_version, replace(each.schema.value, deleted=True))
 
 
@@ -335,22 +356,52 @@ async def add(
         with closing(own):
             reader = RegistryReader(client, name, nullcontext(), await topic.prepare(client, name))
             writing = writer.RegistryWriter(own, reader, nullcontext())
-            before: list[Record] = []
-            while written := await writing.write(partial(_change, additions, differs)):
-                if written == before:
-                    raise CopyRefused(
-                        f"the schema registry ignores the restored record {written[0].key!r}"
-                    )
-                before = written
+            remaining = _RemainingRecords(additions, differs, reader)
+            while written := await writing.write(remaining.next_change):
+                remaining.confirm(written)
     except RegistryRefusal as error:
         raise CopyUnavailable(str(error)) from error
 
 
-def _change(
-    additions: Additions, differs: Callable[[str], None], state: RegistryState
-) -> writer.RegistryChange[list[Record]]:
-    some = list(_up_to(additions.lacking(state, differs), CHANGE_BYTES))
-    return writer.RegistryChange(some, some)
+class _RemainingRecords:
+    """The records that a registry lacks, which are written in changes of CHANGE_BYTES.
+
+    Finding them takes a look at all schemas. So that is only repeated if somebody else has written
+    to the registry, and at the end, to check that the records have taken effect.
+    """
+
+    def __init__(
+        self, additions: Additions, differs: Callable[[str], None], reader: RegistryReader
+    ) -> None:
+        self._additions = additions
+        self._differs = differs
+        self._reader = reader
+        self._records: deque[Record] = deque()
+        self._valid_at = -1
+        """The value of `reader.changes` for which `_records` holds."""
+        self._first_written: list[Record] = []
+        """The first change that was committed after the records were last looked for."""
+        self._is_fresh = False
+        """Whether nothing was committed since then."""
+
+    def next_change(self, state: RegistryState) -> writer.RegistryChange[list[Record]]:
+        """Return the records to write next. Raises CopyRefused."""
+        if not self._records or self._valid_at != self._reader.changes:
+            self._records = deque(self._additions.lacking(state, self._differs))
+            self._valid_at = self._reader.changes
+            self._is_fresh = True
+        some = list(_up_to(self._records, CHANGE_BYTES))
+        if some and some == self._first_written:
+            raise CopyRefused(f"the schema registry ignores the restored record {some[0].key!r}")
+        return writer.RegistryChange(some, some)
+
+    def confirm(self, written: list[Record]) -> None:
+        """Note that the change from `next_change` is committed, as one batch."""
+        if self._is_fresh:
+            self._first_written, self._is_fresh = written, False
+        for _ in written:
+            self._records.popleft()
+        self._valid_at += 1
 
 
 def _up_to(found: Iterable[Record], size: int) -> Iterator[Record]:

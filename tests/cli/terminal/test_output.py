@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 
 from cli.exits import ExitCode
 from cli.records.rendering import formatter
+from cli.terminal import output
 from cli.terminal.output import emit_record, emit_rows
 from tests.cli.conftest import Runner
 
@@ -130,3 +131,15 @@ def test_names_do_not_command_a_terminal(capsys: pytest.CaptureFixture[str]) -> 
     out = capsys.readouterr().out
     assert out.count(r"a\x1b[2J\nb é") == 3
     assert "\x1b" not in out
+
+
+@pytest.mark.parametrize("kind", ["json", "table"])
+@pytest.mark.parametrize("count", [0, 2, 12])
+def test_many_rows_are_printed_as_few_are(kind, count, capsys, monkeypatch):
+    monkeypatch.setattr(output, "STYLED_ROWS_MAX", 2)
+    rows = [{"name": "é\x1b" * number, "size": number} for number in range(count)]
+    columns = {"name": "NAME", "size": "SIZE"}
+    output.emit_rows(kind, rows, columns)
+    expected = capsys.readouterr().out
+    output.emit_many_rows(kind, rows, columns)
+    assert capsys.readouterr().out == expected
