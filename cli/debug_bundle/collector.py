@@ -98,14 +98,13 @@ async def _brokers(client: Client, contents: BundleContents, here: list[LocalBro
             contents.add_json(f"brokers/{answers.name}/{name}", document)
         for name, why in answers.missing.items():
             contents.miss(f"brokers/{answers.name}/{name}", why)
-    left_s = min(client.timeout_s, until_s - client.network.now_s())
-    if unasked or left_s <= 0:
+    if unasked or client.network.now_s() >= until_s:
         why = "too many brokers are named" if unasked else "the time for all brokers is over"
         contents.miss(groups.NAME, f"not queried: {why}")
         return found
     timeout_s = step_s(ASK_S, client.timeout_s)
     with closing(Client(client.network, reachable, timeout_s=timeout_s)) as asking:
-        contents.add_json(groups.NAME, await groups.collect(asking, contents.miss, left_s))
+        contents.add_json(groups.NAME, await groups.collect(asking, contents.miss))
     return found
 
 

@@ -1,4 +1,4 @@
-"""Describe consumer groups as `quorate group describe` does, as many as the time limit allows."""
+"""Describe consumer groups as `quorate group describe` does."""
 
 from __future__ import annotations
 
@@ -15,14 +15,11 @@ NAME = "cluster/groups.json"
 """The groups are stored under this name in the archive."""
 
 
-async def collect(
-    client: Client, miss: Callable[[str, str], None], limit_s: float
-) -> list[dict[str, Any]]:
+async def collect(client: Client, miss: Callable[[str, str], None]) -> list[dict[str, Any]]:
     """Return a document for each group, and call `miss(what, why)` for whatever is missing.
 
-    Groups that are not described within `limit_s` have only their name and state.
+    The groups after the first GROUPS_MAX have only their name and state.
     """
-    deadline_s = client.network.now_s() + limit_s
     try:
         listed, failures = await groups.listing(client)
     except ClientError as error:
@@ -31,16 +28,11 @@ async def collect(
     rows = [each._asdict() for each in listed]
     for cause in failures:
         miss(NAME, f"groups of a broker are missing: {cause}")
-    documents, undescribed = [], 0
-    for number, row in enumerate(rows):
-        if number >= GROUPS_MAX or client.network.now_s() > deadline_s:
-            undescribed += 1
-            documents.append(row)
-            continue
-        try:
-            documents.append({**row, **await groups.describe(client, row["group"])})
-        except Failed as error:
-            documents.append({**row, "failures": [error.message]})
-    if undescribed:
-        miss(NAME, f"{undescribed} of {len(rows)} groups have only their name and state")
-    return documents
+    described = await groups.describe_all(client, [each.group for each in listed[:GROUPS_MAX]])
+    documents = [
+        {**row, "failures": [found.message]} if isinstance(found, Failed) else {**row, **found}
+        for row, found in zip(rows[:GROUPS_MAX], described.values(), strict=True)
+    ]
+    if rest := rows[GROUPS_MAX:]:
+        miss(NAME, f"{len(rest)} of {len(rows)} groups have only their name and state")
+    return documents + rest

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from cli.terminal.output import note
 from partitions import client as own
+from partitions.client.offsets import EARLIEST, LATEST
 from partitions.tools.admin.connecting import run
 from partitions.tools.admin.topic_partitions import TopicAndPartition, positions
 from partitions.tools.librdkafka import clients
@@ -73,14 +74,9 @@ def ranges_of(
 ) -> Ranges:
     """Return, for each partition, the range of already written offsets that the selection `wanted`
     covers. Even if a range is empty, its start is the offset from which to consume new records."""
-    from confluent_kafka import TopicPartition
-
     # Get the end offsets before looking up the times. In the other order, a record that arrives in
     # between would be found by neither, and be skipped.
-    logs = {
-        partition: watermarks(client, TopicPartition(*partition), target)
-        for partition in partitions
-    }
+    logs = _watermarks_of_all(client, partitions, target)
     since, stops = (
         _at(time_ms, partitions, target) for time_ms in (wanted.since_ms, wanted.stop_ms)
     )
@@ -165,6 +161,32 @@ def by_time(messages: Iterable[Message]) -> list[Message]:
     for message in messages:
         partitions.setdefault(partition_of(message), []).append(message)
     return list(heapq.merge(*partitions.values(), key=lambda message: message.timestamp()[1]))
+
+
+def _watermarks_of_all(
+    client: Consumer, partitions: list[TopicAndPartition], target: Target
+) -> dict[TopicAndPartition, tuple[int, int]]:
+    """Return the `watermarks` of partitions, with two requests to each leader.
+
+    A partition that these leave open is asked for singly, which waits for a leader and names the
+    cause.
+    """
+    from confluent_kafka import KafkaException, TopicPartition
+
+    def listed(special_time: int) -> dict[TopicAndPartition, int]:
+        asked = [TopicPartition(*partition, special_time) for partition in partitions]
+        answers = client.offsets_for_times(asked, timeout=target.timeout_s / 2)
+        return {(x.topic, x.partition): x.offset for x in answers if not x.error and x.offset >= 0}
+
+    found = {}
+    if len(partitions) > 1:
+        with suppress(KafkaException), waiting("asking for offsets: waiting for the leaders"):
+            lows, highs = listed(EARLIEST), listed(LATEST)
+            found = {each: (lows[each], highs[each]) for each in lows.keys() & highs.keys()}
+    return {
+        partition: found.get(partition) or watermarks(client, TopicPartition(*partition), target)
+        for partition in partitions
+    }
 
 
 def watermarks(

@@ -356,31 +356,43 @@ class Client:
     # --- several requests at once
 
     async def gather(
-        self, works: Mapping[K, Coroutine[Any, Any, T]], *, at_once: int = IN_FLIGHT_MAX
+        self,
+        works: Mapping[K, Coroutine[Any, Any, T]],
+        *,
+        at_once: int = IN_FLIGHT_MAX,
+        until_error: bool = False,
     ) -> dict[K, T | ClientError]:
         """Run coroutines concurrently, and return the result or the ClientError of each under its
-        key. At most `at_once` run at a time."""
-        waiting, done = deque(works.items()), dict[K, T | ClientError]()
+        key. At most `at_once` run at a time.
 
-        async def serve(key: K, work: Coroutine[Any, Any, T]) -> None:
-            while True:
-                done[key] = await _caught(work)
+        With `until_error`, none begins after one has raised or returned an error, and the result
+        lacks those. So a silent broker costs one timeout, however many coroutines need it.
+        """
+        waiting, done = deque(works.items()), dict[K, T | ClientError]()
+        has_stopped = False
+
+        async def serve() -> None:
+            nonlocal has_stopped
+            while not has_stopped:
                 try:
                     key, work = waiting.popleft()
                 except IndexError:
                     return
+                done[key] = await _caught(work)
+                if until_error and isinstance(done[key], Exception):
+                    has_stopped = True
 
-        servers = [serve(*waiting.popleft()) for _ in range(min(at_once, len(works)))]
+        servers = [serve() for _ in range(min(at_once, len(works)))]
         try:
             if len(servers) == 1:
                 await servers[0]
             else:
                 await self.network.gather(servers)
         finally:
-            with suppress(IndexError):  # after a cancellation, some have not begun
+            with suppress(IndexError):  # some may not have begun
                 while True:
                     waiting.popleft()[1].close()
-        return {key: done[key] for key in works}
+        return {key: done[key] for key in works if key in done}
 
     async def per_leader(
         self, partitions: Iterable[TopicPartition], work: Batched[TopicPartition, T]

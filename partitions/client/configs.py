@@ -4,11 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Mapping, Sequence
 from enum import IntEnum
+from typing import Final
 
 from partitions import wire
+from partitions.client import batches
 from partitions.client.client import ALL_ERRORS, Client
-from partitions.client.errors import DENIED_ON
+from partitions.client.errors import DENIED_ON, ClientError
 from partitions.client.routing import ANY, CONTROLLER, Destination
+
+_DEFAULT: Final = 5
+"""The `config_source` of a setting that nobody has set."""
+_RESOURCES_AT_ONCE: Final = 50
+"""A broker describes all resources of a request in one step of its event loop."""
 
 
 class ConfigOwnerType(IntEnum):
@@ -66,6 +73,27 @@ async def readable(
         for result in (await client.request(ANY, request, accept=ALL_ERRORS)).results
         if result.error_code not in DENIED_ON
     }
+
+
+async def given_to_each(
+    client: Client, kind: ConfigOwnerType, names: Iterable[str]
+) -> dict[str, Sequence[wire.describe_configs.DescribeConfigsResourceResult] | ClientError]:
+    """Return the settings that are not defaults of many topics or groups, or each one's error."""
+
+    async def ask(
+        some: list[str],
+    ) -> dict[str, Sequence[wire.describe_configs.DescribeConfigsResourceResult] | ClientError]:
+        request = _request(kind, some, None)
+        return {
+            each.resource_name: (
+                ClientError.of(each.error_code, each.error_message, api=request.API_KEY)
+                if each.error_code
+                else [x for x in each.configs if x.config_source != _DEFAULT]
+            )
+            for each in (await client.send(ANY, request)).results
+        }
+
+    return await batches.send(client, names, ask, idempotent=True, size=_RESOURCES_AT_ONCE)
 
 
 def _request(

@@ -84,7 +84,7 @@ async def create_all(
 
     async def send(some: list[str]) -> dict[str, ClientError | None]:
         request = _creation(client, some, partitions, replication_factor, configs)
-        return _errors((await client.send(CONTROLLER, request)).topics)
+        return _errors((await client.send(CONTROLLER, request, idempotent=idempotent)).topics)
 
     return await batches.send(client, names, send, idempotent=idempotent)
 
@@ -188,13 +188,19 @@ async def trim(
     return await client.per_leader(offsets, ask)
 
 
-async def grow(client: Client, name: str, count: int, *, validate_only: bool = False) -> None:
-    """Add partitions to a topic, so that it has `count` in total."""
+async def grow(
+    client: Client, name: str, count: int, *, validate_only: bool = False, idempotent: bool = False
+) -> None:
+    """Add partitions to a topic, so that it has `count` in total.
+
+    Set `idempotent` to retry after an unknown outcome. If an earlier attempt has succeeded, the
+    error is then INVALID_PARTITIONS.
+    """
     topic = wire.create_partitions.CreatePartitionsTopic(name=name, count=count, assignments=None)
     request = wire.create_partitions.CreatePartitionsRequest(
         topics=[topic], timeout=client.broker_timeout_ms, validate_only=validate_only
     )
-    await client.request(CONTROLLER, request, idempotent=validate_only)
+    await client.request(CONTROLLER, request, idempotent=idempotent or validate_only)
 
 
 async def reassign(

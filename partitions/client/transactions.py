@@ -21,6 +21,7 @@ from partitions.client.errors import ClientError, results
 from partitions.client.routing import LeaderDestination, NodeDestination, TopicPartition, by_topic
 from partitions.errors import ErrorCode
 from raftlog.addresses import Address
+from raftlog.time_slices import slices
 
 ONGOING: Final = "Ongoing"
 OPEN: Final = (ONGOING, "PrepareCommit", "PrepareAbort")
@@ -214,6 +215,8 @@ async def fence_producer(client: Client, transaction: DescribedTransaction) -> N
 
 # --- in partitions
 
+_OpenByPartition = dict[TopicPartition, list[OpenTransaction] | ClientError]
+
 
 async def open_transactions(
     client: Client, partitions: Iterable[TopicPartition]
@@ -221,21 +224,22 @@ async def open_transactions(
     """Return the open transactions in these partitions, and the errors of partitions that
     failed."""
 
-    async def ask(
-        leader: Address, own: list[TopicPartition]
-    ) -> dict[TopicPartition, list[OpenTransaction] | ClientError]:
-        found: dict[TopicPartition, list[OpenTransaction] | ClientError] = {}
-        for first in range(0, len(own), _PARTITIONS_AT_ONCE):
-            topics = [
-                wire.describe_producers.TopicRequest(name=name, partition_indexes=numbers)
-                for name, numbers in by_topic(own[first : first + _PARTITIONS_AT_ONCE]).items()
-            ]
-            request = wire.describe_producers.DescribeProducersRequest(topics=topics)
-            for topic in (await client.send(leader, request)).topics:
-                for part in topic.partitions:
-                    partition = TopicPartition(topic.name, part.partition_index)
-                    found[partition] = _open_in(partition, part)
-        return found
+    async def ask_for(leader: Address, some: Sequence[TopicPartition]) -> _OpenByPartition:
+        topics = [
+            wire.describe_producers.TopicRequest(name=name, partition_indexes=numbers)
+            for name, numbers in by_topic(some).items()
+        ]
+        request = wire.describe_producers.DescribeProducersRequest(topics=topics)
+        return {
+            (at := TopicPartition(topic.name, part.partition_index)): _open_in(at, part)
+            for topic in (await client.send(leader, request)).topics
+            for part in topic.partitions
+        }
+
+    async def ask(leader: Address, own: list[TopicPartition]) -> _OpenByPartition:
+        works = {some[0]: ask_for(leader, some) for some in slices(own, _PARTITIONS_AT_ONCE)}
+        answers = results(await client.gather(works, until_error=True))
+        return {at: each for answer in answers.values() for at, each in answer.items()}
 
     answers = await client.per_leader(sorted(partitions), ask)
     found = [each for some in answers.values() if isinstance(some, list) for each in some]

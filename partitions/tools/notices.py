@@ -18,6 +18,8 @@ PROGRESS_S = 5.0
 
 _callback: Callable[[str], object] | None = None
 _reports_waits = False
+_muted: list[object] = []
+"""An item for each `muted_waits` that has not ended."""
 
 
 def send_to(callback: Callable[[str], object] | None, *, waits: bool = True) -> None:
@@ -42,12 +44,22 @@ def waiting(text: str, after_s: float = SILENT_S) -> Iterator[threading.Timer]:
     seconds."""
     timer = threading.Timer(after_s, note, (f"quorate: {text}",))
     timer.daemon = True
-    if _reports_waits:
+    if _reports_waits and not _muted:
         timer.start()
     try:
         yield timer
     finally:
         timer.cancel()
+
+
+@contextmanager
+def muted_waits() -> Iterator[None]:
+    """Report no wait that begins, in any thread, during the body of the `with` statement."""
+    _muted.append(None)
+    try:
+        yield
+    finally:
+        _muted.pop()
 
 
 class ProgressReporter:

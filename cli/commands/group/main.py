@@ -18,7 +18,7 @@ from metadata.input.partition_names import not_described
 from metadata.input.text import hint
 from partitions.client import Client, ClientError, TopicPartition, offsets
 from partitions.client.groups import descriptions, resets
-from partitions.client.groups.descriptions import GroupProtocol
+from partitions.client.groups.descriptions import DescribedGroup, GroupProtocol
 from partitions.client.groups.progress import positions
 from partitions.errors import ErrorCode
 from partitions.tools.admin import groups
@@ -221,13 +221,9 @@ def describe(
 async def _described(
     client: Client, names: tuple[str, ...], all_groups: bool
 ) -> tuple[list[GroupDescription], list[Failed]]:
-    found, failures = [], []
-    for name in await selected(client, names, all_groups):
-        try:
-            found.append(await groups.describe(client, name))
-        except Failed as failed:
-            failures.append(failed)
-    return found, failures
+    found = (await groups.describe_all(client, await selected(client, names, all_groups))).values()
+    documents = [each for each in found if not isinstance(each, Failed)]
+    return documents, [each for each in found if isinstance(each, Failed)]
 
 
 def _emit(document: GroupDescription, members: bool) -> None:
@@ -335,20 +331,20 @@ async def _delete(
     chosen = await selected(client, names, all_groups)
     with doing("deleting groups", "their coordinators"):
         if dry_run:
-            found = await client.gather({name: _check_deletion(client, name) for name in chosen})
+            described = await descriptions.describe_all(client, chosen)
+            found = {name: _refusal_to_delete(group) for name, group in described.items()}
         else:
             found = await descriptions.delete(client, chosen)
     return {name: found[name] for name in chosen}
 
 
-async def _check_deletion(client: Client, name: str) -> None:
-    """For a dry run, raise the error with which the coordinator would refuse to delete the
-    group."""
-    group = await descriptions.describe(client, name)
+def _refusal_to_delete(group: DescribedGroup | ClientError | None) -> ClientError | None:
+    """For a dry run, return the error with which the coordinator would refuse to delete a group."""
     if group is None:
-        raise ClientError.of(ErrorCode.GROUP_ID_NOT_FOUND)
-    if group.members:
-        raise ClientError.of(ErrorCode.NON_EMPTY_GROUP)
+        return ClientError.of(ErrorCode.GROUP_ID_NOT_FOUND)
+    if isinstance(group, ClientError):
+        return group
+    return ClientError.of(ErrorCode.NON_EMPTY_GROUP) if group.members else None
 
 
 def _done(dry_run: bool) -> str:
@@ -426,7 +422,8 @@ async def _delete_offsets(
                 f"or set single partitions with {hint('quorate group reset-offsets', group)}"
             )
         if dry_run:
-            await _check_deletion(client, group)
+            if refusal := _refusal_to_delete(await descriptions.describe(client, group)):
+                raise refusal
             return [(topic, None, ErrorCode.NONE) for topic, _ in wanted]
         codes = await resets.forget_topics(client, group, [topic for topic, _ in wanted])
         return [(topic, None, code) for topic, code in codes.items()]

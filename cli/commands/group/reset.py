@@ -20,11 +20,12 @@ from metadata.input.files import InvalidFile
 from metadata.input.partition_names import some_of
 from partitions.client import Client, ClientError, TopicPartition, visibility
 from partitions.client.groups.resets import Goal
-from partitions.tools.admin.connecting import doing, run
+from partitions.tools.admin.connecting import run, waiting_for
+from partitions.tools.admin.group_resets import Plan, reset_all
 from partitions.tools.admin.group_rows import ResetRow
-from partitions.tools.admin.groups import COORDINATOR, Plan, reset
+from partitions.tools.admin.groups import COORDINATOR, failure_of, named
 from partitions.tools.admin.topic_partitions import PartitionSelection
-from partitions.tools.errors import Denied, Failed, Incomplete, Invalid, TimedOut, common_type
+from partitions.tools.errors import Denied, Failed, Incomplete, Invalid, common_type
 
 _COLUMNS = {"topic": "TOPIC", "partition": "PARTITION", "old": "OFFSET", "new": "NEW OFFSET"}
 
@@ -179,17 +180,24 @@ async def _reset_all(
 ) -> None:
     rows: list[ResetRow] = []
     failures: list[Failed] = []
-    for group, goal in plans.items():
+    found: dict[str, list[ResetRow] | Failed | ClientError] = {}
+    for group in plans if output == "csv" and several else ():
         try:
-            if output == "csv" and several:
-                to_csv(group, {})  # refuses its name before anything is changed
-            text = f"resetting offsets of group {group!r}"
-            with doing(text, COORDINATOR, down=TimedOut):
-                rows += await reset(client, group, wanted, goal, execute)
+            to_csv(group, {})  # refuses its name before anything is changed
         except Failed as failure:
-            if not several:
-                raise
-            failures.append(failure)
+            found[group] = failure
+    chosen = {group: plan for group, plan in plans.items() if group not in found}
+    with waiting_for(f"resetting offsets of {named(chosen)}", COORDINATOR):
+        found |= await reset_all(client, chosen, wanted, execute)
+    for group in plans:
+        if isinstance(result := found[group], list):
+            rows += result
+        elif isinstance(result, ClientError):
+            failures.append(failure_of(result, f"resetting offsets of group {group!r}"))
+        else:
+            failures.append(result)
+    if failures and not several:
+        raise failures[0]
     _emit(rows, output, several)
     for group in dict.fromkeys(
         row["group"] for row in rows if row["new_group"] and not row["error"]

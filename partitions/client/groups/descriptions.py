@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import StrEnum
-from typing import Final, NamedTuple
+from functools import partial
+from typing import Any, Final, NamedTuple
 
 from partitions import wire
-from partitions.client import coordinators
+from partitions.client import batches, coordinators
 from partitions.client.client import Client
-from partitions.client.errors import UNDECIDED, ClientError
+from partitions.client.errors import UNDECIDED, ClientError, results
 from partitions.client.routing import CoordinatorDestination, TopicPartition
 from partitions.errors import ErrorCode
 from raftlog.addresses import Address
 
 _TOPIC: Final = "__consumer_offsets"
+_GROUPS_AT_ONCE: Final = 100
 _OTHER_KIND: Final = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSION)
 
 
@@ -143,20 +145,47 @@ async def describe(
     client: Client, name: str, kinds: Iterable[GroupProtocol] = GroupProtocol
 ) -> DescribedGroup | None:
     """Describe a group by trying the request of each kind in turn. Return None if none finds it."""
+    return results(await describe_all(client, [name], kinds))[name]
+
+
+async def describe_all(
+    client: Client, names: Iterable[str], kinds: Iterable[GroupProtocol] = GroupProtocol
+) -> dict[str, DescribedGroup | ClientError | None]:
+    """Describe groups as `describe` does, with many in each request."""
+    found: dict[str, DescribedGroup | ClientError | None] = dict.fromkeys(names)
     for kind in kinds:
-        if not name and kind is not GroupProtocol.CLASSIC:  # only that may have an empty name
-            continue
-        try:
-            found = await _DESCRIBE[kind](client, name)
-        except ClientError as error:
-            if error.code not in _OTHER_KIND:
-                raise
-        else:
-            if found.state != "Dead":  # how old versions say that there is none
-                return found._replace(
-                    coordinator=await client.coordinator(CoordinatorDestination(name))
+        # Only a classic group may have an empty name.
+        left = [n for n, x in found.items() if x is None and (n or kind is GroupProtocol.CLASSIC)]
+        answers = await client.per_coordinator(left, partial(_of_kind, client, kind))
+        for name, answer in answers.items():
+            if isinstance(answer, ClientError):
+                found[name] = None if answer.code in _OTHER_KIND else answer
+            elif answer.state != "Dead":  # how old versions say that there is none
+                found[name] = answer
+    return found
+
+
+async def _of_kind(
+    client: Client, kind: GroupProtocol, coordinator: Address, names: list[str]
+) -> dict[str, DescribedGroup | ClientError]:
+    """Ask a coordinator for those of its groups that are of one kind."""
+    request_for, described = _DESCRIBE[kind]
+    node = (await client.look_up(CoordinatorDestination(names[0]))).node
+
+    async def ask(some: list[str]) -> dict[str, DescribedGroup | ClientError]:
+        request = request_for(some)
+        return {
+            each.group_id: (
+                ClientError.of(
+                    each.error_code, each.error_message, coordinator, api=request.API_KEY
                 )
-    return None
+                if each.error_code
+                else described(each)._replace(coordinator=node)
+            )
+            for each in (await client.send(coordinator, request)).groups
+        }
+
+    return await batches.send_once(names, ask, size=_GROUPS_AT_ONCE)
 
 
 async def describe_listed(
@@ -173,9 +202,7 @@ async def describe_listed(
     return await client.gather({each.group: one(each) for each in listed})
 
 
-async def _consumer(client: Client, name: str) -> DescribedGroup:
-    request = wire.consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=[name])
-    (found,) = (await client.request(CoordinatorDestination(name), request)).groups
+def _consumer(found: wire.consumer_group_describe.DescribedGroup) -> DescribedGroup:
     members = [
         DescribedMember(
             m.member_id,
@@ -189,13 +216,11 @@ async def _consumer(client: Client, name: str) -> DescribedGroup:
         for m in found.members
     ]
     return DescribedGroup(
-        name, GroupProtocol.CONSUMER, found.group_state, found.assignor_name, members
+        found.group_id, GroupProtocol.CONSUMER, found.group_state, found.assignor_name, members
     )
 
 
-async def _share(client: Client, name: str) -> DescribedGroup:
-    request = wire.share_group_describe.ShareGroupDescribeRequest(group_ids=[name])
-    (found,) = (await client.request(CoordinatorDestination(name), request)).groups
+def _share(found: wire.share_group_describe.DescribedGroup) -> DescribedGroup:
     members = [
         DescribedMember(
             m.member_id,
@@ -208,7 +233,7 @@ async def _share(client: Client, name: str) -> DescribedGroup:
         for m in found.members
     ]
     return DescribedGroup(
-        name, GroupProtocol.SHARE, found.group_state, found.assignor_name, members
+        found.group_id, GroupProtocol.SHARE, found.group_state, found.assignor_name, members
     )
 
 
@@ -219,9 +244,7 @@ def _assigned(
     return [TopicPartition(each.topic_name, n) for each in topics for n in each.partitions]
 
 
-async def _classic(client: Client, name: str) -> DescribedGroup:
-    request = wire.describe_groups.DescribeGroupsRequest(groups=[name])
-    (found,) = (await client.request(CoordinatorDestination(name), request)).groups
+def _classic(found: wire.describe_groups.DescribedGroup) -> DescribedGroup:
     members = []
     for m in found.members:
         is_consumer = found.protocol_type == "consumer"
@@ -234,7 +257,7 @@ async def _classic(client: Client, name: str) -> DescribedGroup:
         )
     state, is_simple = found.group_state, not found.protocol_type
     return DescribedGroup(
-        name, GroupProtocol.CLASSIC, state, found.protocol_data, members, simple=is_simple
+        found.group_id, GroupProtocol.CLASSIC, state, found.protocol_data, members, simple=is_simple
     )
 
 
@@ -264,10 +287,8 @@ def _subscribed(metadata: bytes) -> Sequence[str]:
         return ()
 
 
-async def _streams(client: Client, name: str) -> DescribedGroup:
-    request = wire.streams_group_describe.StreamsGroupDescribeRequest(group_ids=[name])
-    (found,) = (await client.request(CoordinatorDestination(name), request)).groups
-    group = DescribedGroup(name, GroupProtocol.STREAMS, found.group_state, "", [], found)
+def _streams(found: wire.streams_group_describe.DescribedGroup) -> DescribedGroup:
+    group = DescribedGroup(found.group_id, GroupProtocol.STREAMS, found.group_state, "", [], found)
     sources = {part.subtopology_id: sources_of(part) for part in group.subtopologies}
     for m in found.members:
         assigned = [
@@ -287,12 +308,30 @@ def sources_of(part: wire.streams_group_describe.Subtopology) -> list[str]:
     return [*part.source_topics, *[topic.name for topic in part.repartition_source_topics]]
 
 
-_DESCRIBE: Final = {
-    GroupProtocol.CONSUMER: _consumer,
-    GroupProtocol.CLASSIC: _classic,
-    GroupProtocol.SHARE: _share,
-    GroupProtocol.STREAMS: _streams,
+_DESCRIBE: Final[
+    Mapping[
+        GroupProtocol,
+        tuple[Callable[[list[str]], wire.Request[Any]], Callable[[Any], DescribedGroup]],
+    ]
+] = {
+    GroupProtocol.CONSUMER: (
+        lambda names: wire.consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=names),
+        _consumer,
+    ),
+    GroupProtocol.CLASSIC: (
+        lambda names: wire.describe_groups.DescribeGroupsRequest(groups=names),
+        _classic,
+    ),
+    GroupProtocol.SHARE: (
+        lambda names: wire.share_group_describe.ShareGroupDescribeRequest(group_ids=names),
+        _share,
+    ),
+    GroupProtocol.STREAMS: (
+        lambda names: wire.streams_group_describe.StreamsGroupDescribeRequest(group_ids=names),
+        _streams,
+    ),
 }
+"""For each kind, the functions that build the request, and that read one group of the response."""
 
 
 async def delete(client: Client, names: Iterable[str]) -> dict[str, ClientError | None]:

@@ -99,6 +99,20 @@ async def positions(
     }
 
 
+async def positions_of_all(
+    client: Client, groups: Mapping[str, GroupProtocol]
+) -> dict[str, dict[TopicPartition, GroupPosition] | ClientError]:
+    """Return the `positions` of many groups, which are given with their kinds."""
+    shared = [name for name, kind in groups.items() if kind is GroupProtocol.SHARE]
+    known = await client.gather(
+        {name: positions(client, name, GroupProtocol.SHARE) for name in shared}
+    )
+    others = [name for name in groups if name not in known]
+    for name, said in (await offsets.committed_of_all(client, others)).items():
+        known[name] = said if isinstance(said, ClientError) else _positions(said)
+    return known
+
+
 def _positions(
     committed: Mapping[TopicPartition, offsets.CommittedPosition],
 ) -> dict[TopicPartition, GroupPosition]:
@@ -134,13 +148,7 @@ async def progress_of_all(
     if described is None:
         listed = [ListedGroupSummary(name, "", kind.value, False) for name, kind in groups.items()]
         described = await describe_listed(client, listed)
-    shared = [name for name, kind in groups.items() if kind is GroupProtocol.SHARE]
-    known = await client.gather(
-        {name: positions(client, name, GroupProtocol.SHARE) for name in shared}
-    )
-    others = [name for name in groups if name not in known]
-    for name, said in (await offsets.committed_of_all(client, others)).items():
-        known[name] = said if isinstance(said, ClientError) else _positions(said)
+    known = await positions_of_all(client, groups)
     found: dict[str, GroupProgress | ClientError] = {}
     answered = []
     for name in groups:

@@ -35,24 +35,42 @@ class Move(NamedTuple):
 
 
 async def plan(
-    client: Client, goals: Mapping[TopicPartition, Goal], current: Mapping[TopicPartition, int]
-) -> dict[TopicPartition, Move | ClientError | None]:
-    """Compute the offset reset for each partition, without applying it.
+    client: Client,
+    goals: Mapping[str, Mapping[TopicPartition, Goal]],
+    current: Mapping[str, Mapping[TopicPartition, int]],
+) -> dict[str, dict[TopicPartition, Move | ClientError | None]]:
+    """Compute the offset reset for each group and partition, without applying it.
 
     A value is None if there is no committed offset to shift, and an error if the partition's
     offsets could not be listed.
     """
-    times = {partition: goal.number for partition, goal in goals.items() if goal.kind == "time"}
-    found: dict[TopicPartition, Move | ClientError | None] = {}
-    offsets: dict[TopicPartition, list[int]] = {partition: [] for partition in goals}
-    for wanted in (dict.fromkeys(goals, EARLIEST), dict.fromkeys(goals, LATEST), times):
-        left = {partition: time for partition, time in wanted.items() if partition not in found}
+    every = [partition for own in goals.values() for partition in own]
+    wanted = {EARLIEST: every, LATEST: every.copy()}
+    for own in goals.values():
+        for partition, goal in own.items():
+            if goal.kind == "time":
+                wanted.setdefault(goal.number, []).append(partition)
+    failures: dict[TopicPartition, ClientError] = {}
+    offsets: dict[tuple[TopicPartition, int], int] = {}
+    for time, partitions in wanted.items():
+        left = {partition: time for partition in partitions if partition not in failures}
         for partition, listed in (await list_offsets(client, left)).items():
             if isinstance(listed, ClientError):
-                found[partition] = listed
+                failures[partition] = listed
             else:
-                offsets[partition].append(listed.offset)
-    return {p: found.get(p) or move(goals[p], current.get(p), *offsets[p]) for p in goals}
+                offsets[partition, time] = listed.offset
+
+    def planned(group: str, at: TopicPartition, goal: Goal) -> Move | ClientError | None:
+        if at in failures:
+            return failures[at]
+        begin, end = offsets[at, EARLIEST], offsets[at, LATEST]
+        at_time = offsets[at, goal.number] if goal.kind == "time" else -1
+        return move(goal, current[group].get(at), begin, end, at_time)
+
+    return {
+        group: {at: planned(group, at, goal) for at, goal in own.items()}
+        for group, own in goals.items()
+    }
 
 
 def move(goal: Goal, old: int | None, begin: int, end: int, at_time: int = -1) -> Move | None:

@@ -7,8 +7,8 @@ An operation is a coroutine, so it also runs in simulation. `--timeout` is its `
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager, suppress
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress
 from dataclasses import replace
 from functools import lru_cache
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
@@ -16,11 +16,12 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 from partitions import wire
 from partitions.client import NO_RETRY, Address, Client, ClientError, FailureStage, Network, sockets
 from partitions.client.coordinators import NO_LEADER
+from partitions.client.pipeline import IN_FLIGHT_MAX
 from partitions.client.security import Security
 from partitions.errors import ErrorCode
 from partitions.tools.admin.error_codes import type_of
 from partitions.tools.errors import Failed, TimedOut, Unreachable, common_type
-from partitions.tools.notices import note, waiting
+from partitions.tools.notices import muted_waits, note, waiting
 from partitions.tools.target import Target, step_s
 
 K = TypeVar("K")
@@ -178,6 +179,44 @@ async def _responding(client: Client, addresses: Sequence[Address]) -> Address:
     raise ClientError.of_all(errors)
 
 
+async def for_each(
+    client: Client,
+    items: Iterable[K],
+    work: Callable[[K], Awaitable[T]],
+    *,
+    at_once: int = IN_FLIGHT_MAX,
+    until_error: bool = False,
+) -> dict[K, T | Failed]:
+    """Do what `Client.gather` does, for an operation that may raise Failed.
+
+    If there are several items, the caller has to report a long wait, once for all.
+    """
+
+    async def caught(item: K) -> T | Failed:
+        try:
+            return await work(item)
+        except Failed as failed:
+            return failed
+
+    works = {item: caught(item) for item in dict.fromkeys(items)}
+    with muted_waits() if len(works) > 1 else nullcontext():
+        done = await client.gather(works, at_once=at_once, until_error=until_error)
+    return {
+        item: failure(result) if isinstance(result, ClientError) else result
+        for item, result in done.items()
+    }
+
+
+def required(found: Mapping[K, T | Failed]) -> dict[K, T]:
+    """Return the results of `for_each` if no item has failed, and otherwise raise the first."""
+    good = {}
+    for item, result in found.items():
+        if isinstance(result, Failed):
+            raise result
+        good[item] = result
+    return good
+
+
 # --- single brokers, which may be down
 
 
@@ -225,10 +264,15 @@ def doing(
     which names what the cluster needs in order to respond.
     """
     try:
-        with waiting(f"{text}: waiting for the response; it takes {takes}"):
+        with waiting_for(text, takes):
             yield
     except ClientError as error:
         raise failure(error, text, down=down) from error
+
+
+def waiting_for(text: str, takes: str) -> AbstractContextManager[object]:
+    """Report a long wait as `doing` does, but let errors pass."""
+    return waiting(f"{text}: waiting for the response; it takes {takes}")
 
 
 def told(error: ClientError) -> str:

@@ -1,13 +1,12 @@
-"""Lists and describes consumer, share and streams groups, and resets their offsets.
+"""Lists and describes consumer, share and streams groups.
 
 The commands, the console and the debug bundle share these operations.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
-from metadata.input.text import hint
 from partitions import wire
 from partitions.client import (
     NO_RETRY,
@@ -16,7 +15,7 @@ from partitions.client import (
     TopicPartition,
     by_topic,
 )
-from partitions.client.groups import descriptions, resets
+from partitions.client.groups import descriptions
 from partitions.client.groups.descriptions import (
     DescribedGroup,
     DescribedMember,
@@ -27,31 +26,24 @@ from partitions.client.groups.descriptions import (
 from partitions.client.groups.progress import (
     GroupProgress,
     PartitionProgress,
-    positions,
     progress,
     progress_of_all,
 )
-from partitions.client.groups.resets import Goal, Move
 from partitions.errors import ErrorCode
-from partitions.tools.admin.connecting import doing, failure, silent, told
-from partitions.tools.admin.error_codes import code_name, type_of
+from partitions.tools.admin.connecting import failure, required, silent, waiting_for
 from partitions.tools.admin.group_rows import (
     GroupDescription,
     MemberRow,
     OffsetRow,
     ProgressRow,
-    ResetRow,
+    StallsRow,
     StreamsGroupDescription,
     SubtopologyRow,
 )
 from partitions.tools.admin.group_stalls import stalls
 from partitions.tools.admin.share_counts import LOCKED, REDELIVERED, ShareCounts
-from partitions.tools.admin.topic_partitions import PartitionSelection, existing, offsets_failure
+from partitions.tools.admin.topic_partitions import offsets_failure
 from partitions.tools.errors import Failed, NotFound, TimedOut, common_type
-
-Plan = Goal | Mapping[TopicPartition, Goal]
-"""Where to reset a group's offsets to: one goal for all partitions, or one for each."""
-
 
 COORDINATOR = "its coordinator and the leaders of its partitions"
 """When a request about a consumer, share or streams group takes long, a message tells the user
@@ -101,26 +93,87 @@ async def describe(client: Client, name: str, *, with_locks: bool = True) -> Gro
     With `with_locks`, the records that a share group's members have acquired are counted too. That
     takes blocking HTTP requests for the brokers' metrics.
     """
-    with doing(f"describing group {name!r}", COORDINATOR, down=TimedOut):
-        group = await descriptions.describe(client, name)
-        if group is None:
-            raise NoSuchGroup(f"no such group: {name}", "`quorate group list` lists the groups")
-        if group.streams is not None:
-            return await _of_streams(client, name, group, group.streams)
-        found = await progress(client, group)
+    return required(await describe_all(client, [name], with_locks=with_locks))[name]
+
+
+async def describe_all(
+    client: Client, names: Sequence[str], *, with_locks: bool = True
+) -> dict[str, GroupDescription | Failed]:
+    """Describe groups as `describe` does, with shared requests. Each has its own failure."""
+    with waiting_for(f"describing {named(names)}", COORDINATOR):
+        described = await descriptions.describe_all(client, names)
+        groups = {name: x for name, x in described.items() if isinstance(x, DescribedGroup)}
+        documents = await _documents(client, groups, ShareCounts(client) if with_locks else None)
+    found: dict[str, GroupDescription | Failed] = {}
+    for name, group in described.items():
+        result = documents[name] if isinstance(group, DescribedGroup) else group
+        if result is None:
+            advice = "`quorate group list` lists the groups"
+            found[name] = NoSuchGroup(f"no such group: {name}", advice)
+        elif isinstance(result, ClientError):
+            found[name] = failure_of(result, f"describing group {name!r}")
+        else:
+            found[name] = result
+    return found
+
+
+def named(names: Collection[str]) -> str:
+    """Name one group, or count several."""
+    return f"group {next(iter(names))!r}" if len(names) == 1 else f"{len(names)} groups"
+
+
+def failure_of(error: ClientError, doing: str) -> Failed:
+    """Build the failure for a request about a group, with `error` as its cause."""
+    failed = failure(error, doing, down=TimedOut)
+    failed.__cause__ = error
+    return failed
+
+
+async def _documents(
+    client: Client, groups: Mapping[str, DescribedGroup], counts: ShareCounts | None
+) -> dict[str, GroupDescription | ClientError]:
+    streams = {name: group for name, group in groups.items() if group.streams is not None}
+    kinds = {name: group.kind for name, group in groups.items() if name not in streams}
+    try:
+        topics = await _topics_of_streams(client, streams.values())
+        answers = await progress_of_all(client, kinds, groups)
+    except ClientError as error:
+        return dict.fromkeys(groups, error)
+    answers |= await client.gather(
+        {name: progress(client, x, _read_by(x, topics)) for name, x in streams.items()}
+    )
+    known = {name: x for name, x in answers.items() if isinstance(x, GroupProgress)}
+    stalled = await stalls(client, known)
+    documents: dict[str, GroupDescription | ClientError] = {}
+    for name, found in answers.items():
+        group = groups[name]
+        if isinstance(found, ClientError):
+            documents[name] = found
+        elif group.streams is not None:
+            documents[name] = _of_streams(group, group.streams, found, stalled[name], topics)
+        else:
+            documents[name] = await _of_others(group, found, stalled[name], counts)
+    return documents
+
+
+async def _of_others(
+    group: DescribedGroup, found: GroupProgress, stalled: StallsRow, counts: ShareCounts | None
+) -> GroupDescription:
+    """Describe a group that is no streams group."""
+    if group.kind is GroupProtocol.SHARE:
+        offsets = await _share_rows(group, found, counts)
+    else:
         offsets = _offset_rows(group, found)
-        if group.kind is GroupProtocol.SHARE:
-            offsets = await _share_rows(client, group, found, with_locks)
-        return {
-            "group": name,
-            "type": group.kind.value,
-            "state": group.state,
-            "assignor": group.assignor or None,
-            "coordinator": group.coordinator,
-            **_progress(found, offsets),
-            **await stalls(client, name, found),
-            "members": [_member_row(member) for member in group.members],
-        }
+    return {
+        "group": group.name,
+        "type": group.kind.value,
+        "state": group.state,
+        "assignor": group.assignor or None,
+        "coordinator": group.coordinator,
+        **_progress(found, offsets),
+        **stalled,
+        "members": [_member_row(member) for member in group.members],
+    }
 
 
 def _progress(found: GroupProgress, offsets: list[OffsetRow]) -> ProgressRow:
@@ -177,10 +230,11 @@ def _member_row(member: DescribedMember) -> MemberRow:
 
 
 async def _share_rows(
-    client: Client, group: DescribedGroup, found: GroupProgress, with_locks: bool
+    group: DescribedGroup, found: GroupProgress, share_counts: ShareCounts | None
 ) -> list[OffsetRow]:
-    asks = with_locks and group.members
-    counts = await ShareCounts(client).of(group.name, found.partitions) if asks else {}
+    counts = {}
+    if share_counts is not None and group.members:
+        counts = await share_counts.of(group.name, found.partitions)
     return [
         {
             **_offset_row(partition, each),
@@ -194,23 +248,45 @@ async def _share_rows(
 # --- streams groups
 
 
-async def _of_streams(
-    client: Client,
-    name: str,
+_Topics = Mapping[str, "wire.metadata.MetadataResponseTopic"]
+
+
+def _sources(group: DescribedGroup) -> set[str]:
+    return {topic for part in group.subtopologies for topic in sources_of(part)}
+
+
+def _used_by(group: DescribedGroup) -> set[str]:
+    changelogs = {t.name for part in group.subtopologies for t in part.state_changelog_topics}
+    return _sources(group) | changelogs
+
+
+async def _topics_of_streams(client: Client, groups: Iterable[DescribedGroup]) -> _Topics:
+    names = sorted({name for group in groups for name in _used_by(group)})
+    topics = (await client.metadata(names)).topics if names else ()
+    return {topic.name or "": topic for topic in topics}
+
+
+def _read_by(group: DescribedGroup, topics: _Topics) -> list[TopicPartition]:
+    return [
+        TopicPartition(name, number)
+        for name in _sources(group) & topics.keys()
+        for number in range(len(topics[name].partitions))
+    ]
+
+
+def _of_streams(
     group: DescribedGroup,
     about: wire.streams_group_describe.DescribedGroup,
+    found: GroupProgress,
+    stalled: StallsRow,
+    topics: _Topics,
 ) -> StreamsGroupDescription:
     """Describe a streams group, whose members have tasks instead of partitions."""
-    sources = {topic for part in group.subtopologies for topic in sources_of(part)}
-    changelogs = {t.name for part in group.subtopologies for t in part.state_changelog_topics}
-    topics = (await client.metadata(sorted(sources | changelogs))).topics
-    sizes = {topic.name: len(topic.partitions) for topic in topics}
-    hidden = {x.name for x in topics if x.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED}
-    missing = {name for name in sources | changelogs if not sizes.get(name) and name not in hidden}
-    read = [TopicPartition(topic, n) for topic in sources for n in range(sizes.get(topic, 0))]
-    found = await progress(client, group, read)
+    hidden = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    there = {name for name, x in topics.items() if x.partitions or x.error_code == hidden}
+    missing = _used_by(group) - there
     return {
-        "group": name,
+        "group": group.name,
         "type": group.kind.value,
         "state": group.state,
         "problem": "; ".join(_problems(group, about, missing)) or None,
@@ -219,7 +295,7 @@ async def _of_streams(
         "topology_epoch": None if about.topology is None else about.topology.epoch,
         "coordinator": group.coordinator,
         **_progress(found, _offset_rows(group, found)),
-        **await stalls(client, name, found),
+        **stalled,
         "members": list(map(_worker_row, group.members, about.members)),
         "topology": [_subtopology_row(part) for part in group.subtopologies],
     }
@@ -267,110 +343,3 @@ def _by_subtopology(
     tasks: Sequence[wire.streams_group_describe.TaskIds],
 ) -> Mapping[str, list[int]]:
     return {each.subtopology_id: sorted(each.partitions) for each in tasks}
-
-
-# --- resetting offsets
-
-
-async def reset(
-    client: Client,
-    name: str,
-    wanted: Sequence[PartitionSelection],
-    plan: Plan,
-    execute: bool,
-    *,
-    whole_topics: bool = False,
-) -> list[ResetRow]:
-    """Reset a group's offsets, or without `execute` only plan that. Return a row for each
-    partition.
-
-    Without `wanted`, the partitions with committed offsets are reset, as in Kafka's tool.
-    `whole_topics` adds the other partitions of those topics, except for a shift, which needs a
-    committed offset.
-    """
-    group = await descriptions.describe(client, name)
-    if group is not None and group.state != "Empty":
-        raise _active(group)
-    kind = GroupProtocol.CLASSIC if group is None else group.kind
-    current = {at: each.offset for at, each in (await positions(client, name, kind)).items()}
-    if isinstance(plan, Goal):
-        chosen = await existing(client, wanted) if wanted else _all_topics(name, group, current)
-        if whole_topics and not wanted and plan.kind != "shift":
-            names = sorted({each.topic for each in chosen})
-            chosen = await existing(client, [PartitionSelection(each, ()) for each in names])
-        plan = dict.fromkeys(chosen, plan)
-    else:
-        await existing(client, [PartitionSelection(topic, (number,)) for topic, number in plan])
-    planned = await resets.plan(client, plan, current)
-    moves = {at: _required(at, planned[at]) for at in sorted(planned)}
-    offsets = {at: move.new for at, move in moves.items()}
-    codes = await resets.set_offsets(client, name, kind, offsets) if execute else {}
-    errors = {
-        at: code_name(code) if kind is GroupProtocol.SHARE else told(ClientError.of(code))
-        for at, code in codes.items()
-        if code
-    }
-    kinds = {at: type_of(code).kind for at, code in codes.items() if code}
-    return [
-        {
-            "topic": at.topic,
-            "partition": at.partition,
-            "old": move.old,
-            "new": move.new,
-            "remark": move.remark,
-            "error": errors.get(at),
-            "error_kind": kinds.get(at),
-            "new_group": group is None and not current,
-            "group": name,
-        }
-        for at, move in moves.items()
-    ]
-
-
-def _active(group: DescribedGroup) -> Failed:
-    count = len(group.members)
-    members = f", with {count} member{'s' if count != 1 else ''}" if count else ""
-    users = (
-        "the instances of the application"
-        if group.kind is GroupProtocol.STREAMS
-        else "its consumers"
-    )
-    return Failed(
-        f"group {group.name!r} is {group.state}{members}: its offsets can be reset only while it "
-        f"has no members. Stop {users} first",
-        f"{hint('quorate group describe', group.name, options='--members')} shows them",
-    )
-
-
-def _all_topics(
-    name: str, group: DescribedGroup | None, current: Mapping[TopicPartition, int]
-) -> list[TopicPartition]:
-    """Choose the partitions for an offset reset that names no topic: those in which the group has
-    committed offsets.
-
-    For a streams group, only its input topics count. The records in its repartition topics were
-    derived from the input at the old offsets.
-    """
-    sources = (
-        group.source_topics if group is not None and group.kind is GroupProtocol.STREAMS else None
-    )
-    found = [each for each in current if sources is None or each.topic in sources]
-    if not found:
-        raise NotFound(
-            f"group {name!r} has committed nothing in the topics that you may describe",
-            "name a topic with --topic, or see `quorate group list`",
-        )
-    return found
-
-
-def _required(at: TopicPartition, move: Move | ClientError | None) -> Move:
-    if move is None:
-        raise Failed(
-            f"{at.topic} {at.partition}: there is no committed offset to shift",
-            "leave the partition out, or use --to-offset",
-        )
-    if isinstance(move, Move):
-        return move
-    if move.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-        raise NotFound(f"{at.topic} no longer has partition {at.partition}")
-    raise offsets_failure(at, move)

@@ -9,7 +9,7 @@ from typing import NotRequired, TypedDict
 from metadata.cluster.acls import AclOperation
 from partitions import wire
 from partitions.client import ALL_ERRORS, ANY, Address, Client, ClientError, TopicPartition, topics
-from partitions.client.configs import ConfigOwnerType, readable
+from partitions.client.configs import ConfigOwnerType, given_to_each, readable
 from partitions.client.offsets import EARLIEST, LATEST, list_offsets
 from partitions.errors import ErrorCode, KafkaError
 from partitions.tools.admin import configs, log_dirs
@@ -25,8 +25,6 @@ from partitions.tools.errors import ClusterUnavailable, Failed
 from partitions.tools.notices import note
 from partitions.tools.target import step_s
 
-TOPICS_AT_ONCE = 50
-"""The settings of this many topics are requested concurrently."""
 _MAY_BE_KEPT = (
     "quorate: brokers may refuse to delete {}, for its schemas: to tell takes the permission "
     "DESCRIBE_CONFIGS on the cluster and on the topic"
@@ -190,21 +188,17 @@ async def _sizes(
 async def add_settings(client: Client, rows: list[PartitionRow]) -> None:
     """Set `settings` in each partition's row to its topic's configuration overrides. If these
     cannot be read, it is None, and `row["unknown"]["settings"]` has the kind of the error."""
-    names = [*dict.fromkeys(row["topic"] for row in rows)]
-    answers: dict[str, dict[str, list[configs.SettingValue]] | ClientError] = {}
-    for start in range(0, len(names), TOPICS_AT_ONCE):
-        some = names[start : start + TOPICS_AT_ONCE]
-        answers |= await client.gather(
-            {name: configs.given(client, configs.TOPIC, [name], ANY) for name in some}
-        )
+    answers = await given_to_each(client, configs.TOPIC, [row["topic"] for row in rows])
     for row in rows:
         said = answers[row["topic"]]
-        if isinstance(said, ClientError):
+        if not isinstance(said, ClientError):
+            own = [each for each in said if configs.SOURCES.get(each.config_source) == "topic"]
+            row["settings"] = dict(sorted((each.name, each.value) for each in own))
+        elif said.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # it was deleted meanwhile
+            row["settings"] = {}
+        else:
             row["settings"] = None
             row.setdefault("unknown", {})["settings"] = failure(said).kind
-        else:
-            own = [each for each in said.get(row["topic"], ()) if each["source"] == "topic"]
-            row["settings"] = dict(sorted((each["name"], each["value"]) for each in own))
 
 
 async def create(

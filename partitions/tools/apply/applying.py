@@ -3,12 +3,22 @@ cluster matches what a file declares, and verifies the result."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import nullcontext
+from itertools import groupby
+from operator import attrgetter
 from typing import Final
 
 from partitions.client import Client
 from partitions.tools.admin.cluster_description import metadata
-from partitions.tools.admin.connecting import complete, connected, greet
+from partitions.tools.admin.connecting import (
+    complete,
+    connected,
+    for_each,
+    greet,
+    required,
+    waiting_for,
+)
 from partitions.tools.apply.declarations import ApplyStep, Declarations, Difference, at
 from partitions.tools.apply.schemas import SchemaComparison
 from partitions.tools.apply.topics import POLL_S, TopicComparison
@@ -17,10 +27,12 @@ from partitions.tools.notices import ProgressReporter, note, waiting
 from partitions.tools.registry_client.client import RegistryClient
 from partitions.tools.registry_client.connecting import registry_of
 from partitions.tools.target import Target
+from raftlog.time_slices import slices
 
 RETAKE_S: Final = 1.0
 RETAKES_MAX: Final = 3
 WAIT_S: Final = 60.0
+STEPS_AT_ONCE: Final = 64
 
 
 def apply_declarations(
@@ -50,7 +62,7 @@ def apply_declarations(
 
         with waiting("comparing the file with the cluster"):
             steps = compare()
-        run = _Run(on_change, dry_run)
+        run = _Run(client, on_change, dry_run)
         run.take(steps)
         if run.changes and not dry_run:
             with waiting("waiting for the leaders of the new partitions"):
@@ -61,31 +73,59 @@ class _Run:
     """Carries out the changes that `quorate apply` has planned, and reports each change and each
     warning only once, even if it is retried."""
 
-    def __init__(self, on_change: Callable[[Difference], object], dry_run: bool) -> None:
-        self._on_change, self._dry_run = on_change, dry_run
+    def __init__(
+        self, client: Client, on_change: Callable[[Difference], object], dry_run: bool
+    ) -> None:
+        self._client, self._on_change, self._dry_run = client, on_change, dry_run
         self.changes: set[Difference] = set()
         """The changes already reported to the user. They are stored without the old value, which a
         concurrent `quorate apply` may alter, so that a retried change is recognized."""
         self._warnings: set[str] = set()
 
     def take(self, steps: Sequence[ApplyStep]) -> None:
-        progress = ProgressReporter("steps")
+        progress, done = ProgressReporter("steps"), 0
+        for stage, own in groupby(steps, attrgetter("stage")):
+            for some in slices(list(own), STEPS_AT_ONCE if stage else 1):
+                progress.look(done, f", of {len(steps)}")
+                self._take_together(some)
+                done += len(some)
+
+    def _take_together(self, steps: Sequence[ApplyStep]) -> None:
+        """Take the steps of each location in their order, and report all that have succeeded."""
+        by_location: dict[str, list[int]] = {}
         for number, step in enumerate(steps):
-            progress.look(number, f", of {len(steps)}")
-            if step.warning and step.warning not in self._warnings:
-                self._warnings.add(step.warning)
-                note(f"quorate: warning: {step.location}: {step.warning}")
-            if step.take is not None and not self._dry_run:
-                _take(step.take, step.location)
-            for each in step.differences:
-                if (change := each._replace(before=None)) not in self.changes:
-                    self.changes.add(change)
-                    self._on_change(each)
+            by_location.setdefault(step.location, []).append(number)
+        taken = set[int]()
+
+        async def take_in_order(location: str) -> None:
+            for number in by_location[location]:
+                if (take := steps[number].take) is not None and not self._dry_run:
+                    await _take(take, location)
+                taken.add(number)
+
+        text = f"applying {len(by_location)} declarations, from {steps[0].location} on"
+        is_one = len(by_location) == 1  # whose operation reports its own waits
+        try:
+            with nullcontext() if is_one else waiting_for(text, "a majority of the voters"):
+                work = for_each(self._client, by_location, take_in_order, until_error=True)
+                required(complete(work))
+        finally:
+            for number in sorted(taken):
+                self._report(steps[number])
+
+    def _report(self, step: ApplyStep) -> None:
+        if step.warning and step.warning not in self._warnings:
+            self._warnings.add(step.warning)
+            note(f"quorate: warning: {step.location}: {step.warning}")
+        for each in step.differences:
+            if (change := each._replace(before=None)) not in self.changes:
+                self.changes.add(change)
+                self._on_change(each)
 
 
-def _take(take: Callable[[], object], location: str) -> None:
+async def _take(take: Callable[[], Awaitable[object]], location: str) -> None:
     with at(location):
-        take()
+        await take()
 
 
 def _verify(

@@ -5,7 +5,7 @@ A `location` is the file's name and the key of a declaration in it, for error me
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
@@ -90,8 +90,11 @@ class ApplyStep(NamedTuple):
 
     location: str
     differences: list[Difference]
-    take: Callable[[], object] | None
+    take: Callable[[], Awaitable[object]] | None
     warning: str = ""
+    stage: str = ""
+    """A name for a run of steps in which those of different locations may be taken at the same
+    time. A step without one is taken by itself."""
 
 
 @contextmanager

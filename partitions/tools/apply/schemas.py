@@ -55,7 +55,7 @@ class SchemaComparison:
                     self._refuse_modes(subject, _READ_ONLY)
                     row = Difference("schema", subject, "set", "compatibility", before, level)
                     yield ApplyStep(
-                        schema.location, [row], partial(self._client.set_level, subject, level)
+                        schema.location, [row], partial(self._set_level, subject, level)
                     )
                 versions = self._live_versions(subject)
                 found = self._versions[subject] = self._look_up(schema) if versions else None
@@ -153,7 +153,10 @@ class SchemaComparison:
             level = config["compatibilityLevel"]
             raise Failed(f"the schema is not compatible ({level}). {found[0].description}")
 
-    def _register(self, schema: DeclaredSchema) -> None:
+    async def _set_level(self, subject: str, level: str) -> None:
+        self._client.set_level(subject, level)
+
+    async def _register(self, schema: DeclaredSchema) -> None:
         entry, subject = self._entry(schema), schema.subject
         _, self._versions[subject] = self._client.register(
             subject, entry, normalize=schema.normalize

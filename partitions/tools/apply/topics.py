@@ -3,10 +3,10 @@ and yields the changes to make. The cluster validates each change beforehand."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final
+from typing import Final, TypeVar
 
 from metadata.cluster.feature_levels import DELAY_TOPICS
 from metadata.settings.delays import DELAY_TARGET
@@ -18,7 +18,7 @@ from partitions.errors import ErrorCode
 from partitions.tools.admin import configs, delays, two_replicas
 from partitions.tools.admin.cluster_description import levels
 from partitions.tools.admin.configs import GROUP, TOPIC, ConfigOwner
-from partitions.tools.admin.connecting import complete
+from partitions.tools.admin.connecting import complete, for_each, required
 from partitions.tools.admin.topic_partitions import require_not_hidden, why_unlisted
 from partitions.tools.admin.topics import described
 from partitions.tools.apply.declarations import (
@@ -30,6 +30,8 @@ from partitions.tools.apply.declarations import (
     at,
 )
 from partitions.tools.errors import AlreadyExists, Failed
+
+D = TypeVar("D", bound=DeclaredSettings)
 
 POLL_S: Final = 0.1
 LAG_S: Final = 5.0
@@ -63,20 +65,37 @@ class TopicComparison:
         """Yield the changes that make the cluster's groups and topics match the declared ones.
 
         Groups' settings come before the topics' creation, so that no share consumer starts reading
-        a new topic with the default settings.
+        a new topic with the default settings. Delay topics come after their targets.
         """
-        for group in self._declared.groups:
-            with at(group.location):
-                yield from self._altering(ConfigOwner(GROUP, group.name), group)
-        for topic in self._declared.topics:
-            with at(topic.location):
-                count = self._delay_topic_partitions(topic) if topic.target else topic.partitions
-                self._counts[topic.name] = max(count, self._counts.get(topic.name, -1))
-                if topic.name in self._present:
-                    yield from self._resizing(topic, count)
-                    yield from self._altering(ConfigOwner(TOPIC, topic.name), topic)
-                else:
-                    yield self._creating(topic, count)
+        declared = self._declared
+        yield from self._stage("groups", declared.groups, self._of_group)
+        yield from self._stage(
+            "topics", [x for x in declared.topics if not x.target], self._of_topic
+        )
+        yield from self._stage("delays", [x for x in declared.topics if x.target], self._of_topic)
+
+    def _stage(
+        self, stage: str, some: Sequence[D], plan: Callable[[D], Awaitable[list[ApplyStep]]]
+    ) -> list[ApplyStep]:
+        """Plan and validate the changes of declarations that do not depend on each other."""
+
+        async def planned(number: int) -> list[ApplyStep]:
+            with at(some[number].location):
+                return await plan(some[number])
+
+        found = complete(for_each(self._client, range(len(some)), planned, until_error=True))
+        return [step._replace(stage=stage) for own in required(found).values() for step in own]
+
+    async def _of_group(self, group: DeclaredSettings) -> list[ApplyStep]:
+        return await self._altering(ConfigOwner(GROUP, group.name), group)
+
+    async def _of_topic(self, topic: DeclaredTopic) -> list[ApplyStep]:
+        count = await self._delay_topic_partitions(topic) if topic.target else topic.partitions
+        self._counts[topic.name] = max(count, self._counts.get(topic.name, -1))
+        if topic.name not in self._present:
+            return [await self._creating(topic, count)]
+        resizing = await self._resizing(topic, count)
+        return resizing + await self._altering(ConfigOwner(TOPIC, topic.name), topic)
 
     def _settings(
         self, kind: ConfigOwnerType, some: Sequence[DeclaredSettings]
@@ -89,13 +108,13 @@ class TopicComparison:
                 found[ConfigOwner(kind, name)] = {row["name"]: row["value"] or "" for row in own}
         return found
 
-    def _delay_topic_partitions(self, delay_topic: DeclaredTopic) -> int:
+    async def _delay_topic_partitions(self, delay_topic: DeclaredTopic) -> int:
         """Validate a declared delay topic, and return the partition count to give it. That equals
         the count of the topic to which it delivers its due records, so that a key stays in one
         partition."""
         self._require_delay_topics()
         if delay_topic.target not in self._counts:
-            raise complete(why_unlisted(self._client, delay_topic.target))
+            raise await why_unlisted(self._client, delay_topic.target)
         if delay_topic.name in self._present:
             found = self._delay_topics.get(delay_topic.name)
             if found is None or found.target != delay_topic.target:
@@ -124,7 +143,7 @@ class TopicComparison:
                 "upgrade all brokers, and run `quorate cluster upgrade`",
             )
 
-    def _creating(self, topic: DeclaredTopic, count: int) -> ApplyStep:
+    async def _creating(self, topic: DeclaredTopic, count: int) -> ApplyStep:
         client, name = self._client, topic.name
         config = {**topic.initial, **topic.defaults, **topic.config}
         factor = 1 if topic.target else topic.replication_factor
@@ -132,15 +151,15 @@ class TopicComparison:
         create = partial(request, count, factor, config)
         if topic.target in self._present:
             bound = config | {DELAY_TARGET: topic.target}
-            complete(request(-1, 1, bound, validate_only=True))
+            await request(-1, 1, bound, validate_only=True)
         else:
-            complete(create(validate_only=True))
+            await create(validate_only=True)
         rows = [Difference("topic", name, "create", "partitions", None, _number(count))]
         rows += [Difference("topic", name, "set", key, None, x) for key, x in topic.config.items()]
 
-        def create_and_warn() -> None:
-            complete(create())
-            complete(two_replicas.warn(client, [name], factor))
+        async def create_and_warn() -> None:
+            await create()
+            await two_replicas.warn(client, [name], factor)
 
         if not topic.target:
             return ApplyStep(topic.location, rows, create_and_warn)
@@ -149,61 +168,65 @@ class TopicComparison:
             topic.location, rows, partial(self._create_delay_topic, topic, count, config)
         )
 
-    def _create_delay_topic(
+    async def _create_delay_topic(
         self, delay_topic: DeclaredTopic, count: int, config: dict[str, str]
     ) -> None:
         create = partial(
             delays.create, self._client, delay_topic.target, delay_topic.name, config, True
         )
         # The delay topic copies its target's partition count, so wait until the broker shows it.
-        self._shows(delay_topic.target, count)
+        await self._shows(delay_topic.target, count)
         try:
-            complete(create())
+            await create()
         except AlreadyExists:
-            if not self._shows(delay_topic.name, 1):
+            if not await self._shows(delay_topic.name, 1):
                 raise
-            complete(create())
+            await create()
 
-    def _grow(self, name: str, count: int, *, validate_only: bool = False) -> bool:
+    async def _grow(self, name: str, count: int, *, validate_only: bool = False) -> bool:
         """Grow a topic to `count` partitions. Return False if it already has them, which the
         controller reports as an error."""
         try:
-            complete(topics.grow(self._client, name, count, validate_only=validate_only))
+            await topics.grow(
+                self._client, name, count, validate_only=validate_only, idempotent=True
+            )
         except ClientError as error:
             may_be_done = error.code is ErrorCode.INVALID_PARTITIONS or error.unknown
-            if not (may_be_done and self._shows(name, count)):
+            if not (may_be_done and await self._shows(name, count)):
                 raise
             return False
         return True
 
-    def _shows(self, name: str, count: int) -> bool:
+    async def _shows(self, name: str, count: int) -> bool:
         """Wait for at most LAG_S until the topic exists with at least `count` partitions."""
         network = self._client.network
         deadline = network.now_s() + LAG_S
         while True:
-            found = complete(self._client.metadata([name])).topics
+            found = (await self._client.metadata([name])).topics
             if any(len(each.partitions) >= max(1, count) for each in found):
                 return True
             if network.now_s() >= deadline:
                 return False
-            complete(network.sleep(POLL_S))
+            await network.sleep(POLL_S)
 
-    def _resizing(self, topic: DeclaredTopic, count: int) -> Iterator[ApplyStep]:
+    async def _resizing(self, topic: DeclaredTopic, count: int) -> list[ApplyStep]:
         name, present = topic.name, self._present[topic.name]
         row = Difference("topic", name, "grow", "partitions", str(len(present)), str(count))
+        steps = []
         if count > len(present):
             # A delay topic is refused for as long as its target has fewer partitions.
             must_wait = topic.target and len(self._present.get(topic.target, ())) < count
-            if must_wait or self._grow(name, count, validate_only=True):
-                yield ApplyStep(topic.location, [row], partial(self._grow, name, count))
+            if must_wait or await self._grow(name, count, validate_only=True):
+                steps.append(ApplyStep(topic.location, [row], partial(self._grow, name, count)))
         elif 1 < count < len(present):
-            yield _staying(topic, "partitions", len(present), count, "none can be removed")
+            steps.append(_staying(topic, "partitions", len(present), count, "none can be removed"))
         factor = min((len(each.replica_nodes) for each in present), default=-1)
         if topic.replication_factor not in (-1, factor):
             why = "`quorate topic reassign` changes that"
-            yield _staying(topic, "replicas", factor, topic.replication_factor, why)
+            steps.append(_staying(topic, "replicas", factor, topic.replication_factor, why))
+        return steps
 
-    def _altering(self, owner: ConfigOwner, wanted: DeclaredSettings) -> Iterator[ApplyStep]:
+    async def _altering(self, owner: ConfigOwner, wanted: DeclaredSettings) -> list[ApplyStep]:
         own = self._own.get(owner, {})
         missing = {key: value for key, value in wanted.defaults.items() if key not in own}
         rows = [
@@ -211,11 +234,12 @@ class TopicComparison:
             for key, value in {**missing, **wanted.config}.items()
             if not _has(owner, own, key, value)
         ]
-        if rows:
-            changes = [configs.SettingChange("set", row.setting or "", row.after) for row in rows]
-            alter = partial(configs.alter, self._client, owner, changes)
-            complete(alter(validate_only=True))
-            yield ApplyStep(wanted.location, rows, lambda: complete(alter()))
+        if not rows:
+            return []
+        changes = [configs.SettingChange("set", row.setting or "", row.after) for row in rows]
+        alter = partial(configs.alter, self._client, owner, changes)
+        await alter(validate_only=True)
+        return [ApplyStep(wanted.location, rows, alter)]
 
 
 def _staying(topic: DeclaredTopic, what: str, present: int, wanted: int, why: str) -> ApplyStep:

@@ -57,30 +57,30 @@ def test_only_settings_that_are_no_defaults_are_given() -> None:
         asked(settings_of("1", BROKER, ErrorCode.CLUSTER_AUTHORIZATION_FAILED))
 
 
-def test_groups_are_described_while_there_is_time(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_groups_are_described_up_to_a_bound(monkeypatch: pytest.MonkeyPatch) -> None:
     listed = [ListedGroupSummary(name, "Empty", "Classic", simple=True) for name in "abc"]
     rows = [each._asdict() for each in listed]
 
     async def listing(client: Any) -> Any:
         return listed, ["broker 3 is away"]
 
-    async def describe(client: Any, group: str) -> dict[str, Any]:
-        if group == "b":
-            raise Failed("its coordinator is gone")
-        return {"lag": 1, "offsets": [{"topic": "t"}]}
+    async def describe_all(client: Any, names: list[str]) -> dict[str, Any]:
+        document = {"lag": 1, "offsets": [{"topic": "t"}]}
+        return {x: Failed("its coordinator is gone") if x == "b" else document for x in names}
 
-    def collected(limit_s: float) -> Any:
-        return run(groups.collect(answering(), lambda _, why: missing.append(why), limit_s))
+    def collected() -> Any:
+        return run(groups.collect(answering(), lambda _, why: missing.append(why)))
 
     monkeypatch.setattr("partitions.tools.admin.groups.listing", listing)
-    monkeypatch.setattr("partitions.tools.admin.groups.describe", describe)
+    monkeypatch.setattr("partitions.tools.admin.groups.describe_all", describe_all)
     missing: list[str] = []
-    found = collected(10)
+    found = collected()
     assert found[0] == rows[0] | {"lag": 1, "offsets": [{"topic": "t"}]}
     assert found[1]["failures"] == ["its coordinator is gone"]
     assert missing == ["groups of a broker are missing: broker 3 is away"]
-    assert collected(-1) == rows
-    assert missing[-1] == "3 of 3 groups have only their name and state"
+    monkeypatch.setattr(groups, "GROUPS_MAX", 1)
+    assert collected()[1:] == rows[1:]
+    assert missing[-1] == "2 of 3 groups have only their name and state"
 
 
 @contextmanager

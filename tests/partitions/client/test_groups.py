@@ -81,8 +81,8 @@ def test_a_coordinator_fails_during_a_description_or_a_reset(
         assert group is not None
         assert (group.kind, group.state) == (GroupProtocol.CLASSIC, "Empty")
         assert (group.coordinator == first.node) is first.running
-        assert await resets.plan(client, {WORDS: Goal("shift", 1)}, {WORDS: 1}) == {
-            WORDS: Move(1, 2)
+        assert await resets.plan(client, {"g": {WORDS: Goal("shift", 1)}}, {"g": {WORDS: 1}}) == {
+            "g": {WORDS: Move(1, 2)}
         }
         assert await resets.set_offsets(client, "readers", group.kind, {WORDS: 2}) == {WORDS: 0}
         assert (await progress(client, group)).lag == 1

@@ -112,11 +112,11 @@ def test_a_mistake_is_named_with_its_place_before_any_change(apply, broker, text
 def test_an_interrupted_run_reports_its_changes_and_is_continued(apply, monkeypatch, steps):
     planned, left, usual = changes(apply(FILE, "--dry-run")), list(range(steps)), applying._take
 
-    def take(*arguments):
+    async def take(*arguments):
         if not left:
             raise Failed("interrupted")
         left.pop()
-        usual(*arguments)
+        await usual(*arguments)
 
     with monkeypatch.context() as patch:
         patch.setattr(applying, "_take", take)
@@ -132,7 +132,12 @@ def test_dead_letters_may_be_as_large_as_the_messages_of_their_queue(apply):
 
 def test_another_run_may_be_quicker(apply, monkeypatch):
     usual = applying._take
-    monkeypatch.setattr(applying, "_take", lambda take, *more: (take(), usual(take, *more)))
+
+    async def twice(take, *more):
+        await take()
+        await usual(take, *more)
+
+    monkeypatch.setattr(applying, "_take", twice)
     assert ("t", "partitions", "2", "3") in changes(apply(FILE + "[topics.t]\npartitions = 3"))
 
 
@@ -186,7 +191,7 @@ def test_a_refusal_to_grow_counts_if_the_partitions_are_missing(apply, broker, m
 
 
 def test_a_topic_that_another_file_has_just_created_is_completed(apply, broker, monkeypatch):
-    once_before(monkeypatch, applying, "_take", lambda: broker.create("orders", 1))
+    once_before(monkeypatch, applying._Run, "take", lambda: broker.create("orders", 1))
     assert ("orders", "partitions", "1", "2") in changes(apply(FILE))
     assert changes(apply(FILE)) == []
 

@@ -1,9 +1,9 @@
 """Find the next page of records in the console's search of a topic, by reading its partitions
 forward or backward and merging their records by timestamp.
 
-The partition that is furthest behind in time is fetched next, and only one page of records is kept.
-So memory does not depend on the size of the topic, or on the number of its partitions. Within a
-partition, records are in the order of their offsets, whatever their timestamps are.
+The partitions that are furthest behind in time are fetched next, and only one page of records is
+kept. So memory does not depend on the size of the topic, or on the number of its partitions. Within
+a partition, records are in the order of their offsets, whatever their timestamps are.
 
 Kafka's Fetch only reads forward. To go backward, a window of offsets below the current position is
 fetched. The window is halved if the response ends before that position, and grows while it has few
@@ -28,12 +28,16 @@ from cli.servers.console.records.chunks import (
 )
 from partitions import wire
 from partitions.client import ClientError
+from partitions.client.trio_sockets import gather
 from partitions.errors import KafkaError
 
 FETCH_BYTES: Final = 1024 * 1024
 FIRST_FETCH_BYTES: Final = 128 * 1024
 """A forward scan's first fetch of a partition is small, since a page needs only a few records."""
 WINDOW: Final = 64
+PARTITIONS_AT_ONCE: Final = 8
+"""A step fetches at most this many partitions at a time. It begins with one, and adds another after
+every four fetches, so that little is fetched in vain."""
 STEP_BYTES: Final = 64 * 1024 * 1024
 """One browser request of a record search stops after fetching this many bytes, even if it has time
 left. The next request continues the search."""
@@ -111,21 +115,32 @@ class RecordScan:
         heapq.heapify(waiting)
         best: list[tuple[float, int, int, FoundRecord]] = []
         deadline = trio.current_time() + seconds
-        while waiting and (len(best) < limit or waiting[0][0] < best[-1][0]):
-            rank, _, number = heapq.heappop(waiting)
-            chunk = await self._advance(number, limit)
-            for found in chunk.found:
-                # Ranks never fall within a partition. So sorting keeps its offsets in order, and
-                # the surplus records are always the end of what was read, which `_put_back` needs.
-                rank = max(rank, sign * found.timestamp_ms)
-                best.append((rank, number, sign * found.offset, found))
+        reads = 0
+
+        def may_be_on_page() -> bool:
+            return bool(waiting) and (len(best) < limit or waiting[0][0] < best[-1][0])
+
+        while may_be_on_page():
+            ranks: dict[int, float] = {}
+            while may_be_on_page() and len(ranks) < min(PARTITIONS_AT_ONCE, 1 + reads // 4):
+                rank, _, number = heapq.heappop(waiting)
+                ranks[number] = rank
+            reads += len(ranks)
+            read = await gather([self._advance(number, limit) for number in ranks])
+            for number, chunk in zip(list(ranks), read, strict=True):
+                for found in chunk.found:
+                    # Ranks never fall within a partition. So sorting keeps its offsets in order,
+                    # and the surplus records are the end of what was read, as `_put_back` needs.
+                    ranks[number] = max(ranks[number], sign * found.timestamp_ms)
+                    best.append((ranks[number], number, sign * found.offset, found))
+                if chunk.timestamp_ms is not None:
+                    ranks[number] = max(ranks[number], sign * chunk.timestamp_ms)
             best.sort()
             while len(best) > limit:
                 self._put_back(best.pop()[-1])
-            if chunk.timestamp_ms is not None:
-                rank = max(rank, sign * chunk.timestamp_ms)
-            if self.spans[number].size and number not in self.failures:
-                heapq.heappush(waiting, (rank, -self.spans[number].size, number))
+            for number, rank in ranks.items():
+                if self.spans[number].size and number not in self.failures:
+                    heapq.heappush(waiting, (rank, -self.spans[number].size, number))
             if trio.current_time() >= deadline or self.bytes >= STEP_BYTES:
                 break
         return [each[-1] for each in best]

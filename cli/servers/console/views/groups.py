@@ -13,7 +13,7 @@ from partitions.client.groups import descriptions
 from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.resets import Goal
 from partitions.errors import ErrorCode
-from partitions.tools.admin import groups
+from partitions.tools.admin import group_resets, groups
 from partitions.tools.admin.group_rows import ResetRow
 from partitions.tools.admin.share_counts import LOCKED, REDELIVERED
 from partitions.tools.admin.topic_partitions import PartitionSelection
@@ -102,7 +102,9 @@ async def preview(visit: Visit, group: str) -> Data:
         return {"group": head, "moves": None}
     with forms.beside_form({"group": head}):
         goal, chosen = _goal(visit), _selection(visit)
-        plan = partial(groups.reset, visit.client, group, chosen, goal, False, whole_topics=True)
+        plan = partial(
+            group_resets.reset, visit.client, group, chosen, goal, False, whole_topics=True
+        )
         try:
             rows = await visit.shared(("preview", group, goal, *chosen), plan)
         except Failed as error:
@@ -133,7 +135,7 @@ async def reset(visit: Visit, group: str) -> Done:
     """Move the offsets of a group without members."""
     forms.required(visit, "to", "the position to reset the offsets to")
     chosen, goal = _selection(visit), _goal(visit)
-    rows = await groups.reset(visit.client, group, chosen, goal, True, whole_topics=True)
+    rows = await group_resets.reset(visit.client, group, chosen, goal, True, whole_topics=True)
     if failed := [row for row in rows if row["error"]]:
         first = failed[0]
         raise ViewRefused(

@@ -32,7 +32,8 @@ from partitions.copy.model import CopyRefused
 from partitions.testing import network
 from partitions.testing.logs import quiet_logs
 from partitions.testing.reading import visible
-from partitions.tools.admin import groups
+from partitions.tools.admin import group_resets
+from partitions.tools.admin.topic_partitions import PartitionSelection
 from raftlog.testing import reactor
 from tests.partitions.copy.kit import SECOND_US, Site, committed, secret
 from tests.partitions.copy.restores.model import SCHEMAS, Expectation, is_compacted
@@ -253,7 +254,7 @@ class Run:
             await configs.alter(self.site.new, GROUP, {rest[1]: dict([name.split("=")])})
         else:
             assert (noun, verb) == ("group", "reset-offsets") and "--to-earliest" in rest
-            await groups.reset(
+            await group_resets.reset(
                 self.site.new, name, _partitions_in(cure), Goal("earliest"), "--execute" in rest
             )
 
@@ -480,7 +481,7 @@ class Run:
 def _partitions_in(cure):
     values = [value.partition(":") for flag, value in pairwise(cure) if flag == "--topic"]
     return [
-        groups.PartitionSelection(name, tuple(map(int, filter(None, numbers.split(",")))))
+        PartitionSelection(name, tuple(map(int, filter(None, numbers.split(",")))))
         for name, _, numbers in values
     ]
 
