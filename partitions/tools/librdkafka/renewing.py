@@ -7,7 +7,7 @@ consumer is replaced by one that continues where the first has stopped.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, cast
 
@@ -43,6 +43,7 @@ class _RenewingConsumer:
         self._in_use = self._seen = dict(target.client_settings)
         self._look_s = time.monotonic() + LOOK_S
         self._subscription: tuple[list[str], Rebalance, Rebalance] | None = None
+        self._topic_count = 0
         self._positions: dict[TopicAndPartition, int] = {}
         """The next offset of each assigned partition, if it is known."""
         self._inherited: dict[TopicAndPartition, int] = {}
@@ -53,6 +54,7 @@ class _RenewingConsumer:
 
     def assign(self, partitions: list[TopicPartition]) -> None:
         self._positions = {(each.topic, each.partition): each.offset for each in partitions}
+        self._topic_count = len({each.topic for each in partitions})
         self._client.assign(partitions)
 
     def incremental_unassign(self, partitions: list[TopicPartition]) -> None:
@@ -61,6 +63,7 @@ class _RenewingConsumer:
 
     def subscribe(self, topics: list[str], on_assign: Rebalance, on_revoke: Rebalance) -> None:
         self._subscription = topics, on_assign, on_revoke
+        self._topic_count = len(topics)
         own = self._client
 
         def assigned(client: Consumer, partitions: list[TopicPartition]) -> None:
@@ -80,13 +83,26 @@ class _RenewingConsumer:
             self._renew()
             self._look_s = time.monotonic() + LOOK_S
         events, positions = self._client.consume(most, timeout_s), self._positions
-        for event in events:
+        for event in self._latest(events):
             error = event.error()
             if error is None or error.code() == error._PARTITION_EOF:
                 partition = event.topic() or "", event.partition() or 0
                 if self._subscription is not None or partition in positions:
                     positions[partition] = (event.offset() or 0) + (error is None)
         return events
+
+    def _latest(self, events: list[Message]) -> Collection[Message]:
+        """Return the events that decide the positions: usually the last of each partition.
+
+        This sees every record, so it has no loop in Python.
+        """
+        from confluent_kafka import Message
+
+        keys: Iterator[object] = map(Message.partition, events)
+        if self._topic_count > 1:
+            keys = zip(map(Message.topic, events), keys, strict=True)
+        latest = dict(zip(keys, events, strict=True)).values()
+        return latest if all(each.error() is None for each in latest) else events
 
     def _forget(self, partitions: list[TopicPartition]) -> None:
         for each in partitions:
