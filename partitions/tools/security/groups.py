@@ -31,7 +31,13 @@ class WhyIgnored(NamedTuple):
 def why_ignored(level: int | None, settings: Mapping[int, BrokerSettings]) -> Iterator[WhyIgnored]:
     """Yield each reason, given the cluster's feature level and the brokers' settings by id. The
     level is None for Apache Kafka, and the settings are empty if they are unknown."""
-    if level is None or level < GROUP_PRINCIPALS:
+    if level is None:
+        yield WhyIgnored(
+            "Apache Kafka's standard authorizer knows only users",
+            "grant these permissions to users, unless the brokers have an authorizer for groups",
+        )
+        return
+    if level < GROUP_PRINCIPALS:
         yield WhyIgnored(
             f"they need quorate's feature level {GROUP_PRINCIPALS}",
             "upgrade all brokers, and run `quorate cluster upgrade`",

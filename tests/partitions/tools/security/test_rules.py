@@ -203,6 +203,8 @@ def test_acls_for_groups_need_the_level_and_a_source_on_every_broker():
     assert problems(facts._replace(level=10)) == [
         "ACLs for groups have no effect, because they need quorate's feature level 11: Group:a"
     ]
+    (of_kafka,) = findings(facts._replace(level=None))
+    assert "Apache Kafka" in str(of_kafka) and "upgrade" not in str(of_kafka)
     mixed = facts._replace(brokers={1: good, 2: BrokerFacts(settings())})
     assert [found.brokers for found in findings(mixed)] == [(2,)]
     assert problems(mixed._replace(principals=("User:b",), level=10)) == []
