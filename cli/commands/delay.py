@@ -160,7 +160,7 @@ async def _states(
     delay_topics = await (
         delays.all_delay_topics(client)
         if name is None
-        else delays.required_delay_topics(client, name)
+        else delays.required_delay_topics(client, name, warns=False)
     )
     found = []
     for delay_topic in delay_topics:

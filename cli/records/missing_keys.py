@@ -10,8 +10,9 @@ from functools import cached_property
 from typing import Final
 
 from cli.records.placement import ask_briefly, is_compacted
+from metadata.cluster.acls import AclOperation
 from partitions.client import Client
-from partitions.tools.admin.subjects import final_topic
+from partitions.tools.admin.subjects import follow
 from partitions.tools.target import Target
 
 POLICY_S: Final = 5.0
@@ -40,6 +41,8 @@ class MissingKeys:
         """Return whether the topic, or a delay topic's target, is known to be compacted."""
 
         async def read(client: Client) -> bool:
-            return await is_compacted(client, await final_topic(client, self._topic))
+            topic, permissions = await follow(client, self._topic)
+            may_ask = permissions.allows(topic, AclOperation.DESCRIBE_CONFIGS)
+            return may_ask and await is_compacted(client, topic)
 
         return bool(ask_briefly(self._target, read, min(POLICY_S, self._target.timeout_s)))

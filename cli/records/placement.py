@@ -17,7 +17,16 @@ from typing import Any, Final, TypeVar
 from cli.records.parsing import Outgoing
 from cli.records.partitioners import PlacedKey, fnv1a, misplaced, murmur2
 from cli.terminal.output import note
-from partitions.client import NO_RETRY, Client, TopicPartition, configs, offsets, records
+from metadata.cluster.acls import AclOperation
+from partitions.client import (
+    NO_RETRY,
+    Client,
+    TopicPartition,
+    authorized,
+    configs,
+    offsets,
+    records,
+)
 from partitions.errors import KafkaError
 from partitions.records import HEADER_BYTES, crc_matches, iter_records, parse_header
 from partitions.tools.admin import connecting
@@ -47,10 +56,11 @@ class KeySample:
     async def collect(self, client: Client) -> None:
         """Read recent keys of a few partitions, unless the topic is not compacted."""
         topic = self.topic
-        if not await is_compacted(client, topic):
+        permissions = await authorized.on_topics(client, [topic])
+        may_read = permissions.allows(topic, AclOperation.DESCRIBE_CONFIGS, AclOperation.READ)
+        if not may_read or not await is_compacted(client, topic):
             return
-        [described] = (await client.metadata([topic])).topics
-        self.partition_count = len(described.partitions)
+        self.partition_count = len(permissions.described[topic].partitions)
         partitions = [TopicPartition(topic, number) for number in range(self.partition_count)]
         ends = await _offsets(client, partitions, offsets.LATEST)
         starts = await _offsets(client, list(ends), offsets.EARLIEST)

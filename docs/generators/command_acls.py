@@ -22,6 +22,8 @@ class Row(NamedTuple):
     """Without one of these, the command says what its result lacks, and keeps its exit code."""
     lists: str = ""
     """Without one of these, brokers leave something out in silence, as in Kafka's lists."""
+    either: str = ""
+    """The command fails without all of these, which are among `details`."""
 
     @property
     def acls(self) -> list[str]:
@@ -41,6 +43,7 @@ TOPICS, IDS = "DESCRIBE topic:*", "DESCRIBE transactional-id:*"
 READ_ALL = "READ+DESCRIBE_CONFIGS topic:*, DESCRIBE group:*"
 SEE_ALL = "DESCRIBE+DESCRIBE_CONFIGS topic:*, DESCRIBE group:*"
 REST = f"{SEE}, {SETTINGS}, DESCRIBE_CONFIGS group:*"
+REPLAY = "DELETE topic:dlq.QUEUE, READ group:quorate-replay.dlq.QUEUE*"
 
 TABLE = {
     "Topics": (
@@ -81,6 +84,10 @@ TABLE = {
             "queue create QUEUE",
             "CREATE topic:QUEUE, CREATE+WRITE topic:dlq.QUEUE, ALTER_CONFIGS group:QUEUE",
         ),
+        Row(
+            "queue create QUEUE --if-not-exists, if it exists",
+            "CREATE topic:QUEUE, CREATE+ALTER_CONFIGS topic:dlq.QUEUE, ALTER_CONFIGS group:QUEUE",
+        ),
         Row("queue alter QUEUE", "DESCRIBE topic:QUEUE, ALTER_CONFIGS group:QUEUE"),
         Row(
             "queue list",
@@ -98,8 +105,8 @@ TABLE = {
         Row(
             "queue dead-letters QUEUE --replay",
             "WRITE topic:QUEUE, READ topic:dlq.QUEUE",
-            "DELETE topic:dlq.QUEUE, READ group:quorate-replay.dlq.QUEUE*, "
-            "DESCRIBE_CONFIGS group:QUEUE",
+            f"{REPLAY}, DESCRIBE_CONFIGS group:QUEUE",
+            either=REPLAY,
         ),
         Row(
             "delay create TOPIC",
@@ -215,6 +222,14 @@ Users of the console and of the [schema registry](registry.md#authentication-and
 act with their own ACLs. Only a super user can copy users' credentials.
 Copies learn the target's defaults by a trial creation of `quorate-copy-defaults`. Without that, \
 each topic gets inherited settings as its own.
+`queue list QUEUE` and `delay describe TOPIC` find a delay topic that has another name than \
+the default only with DESCRIBE_CONFIGS on it.
+On Apache Kafka, `txn list --hanging` and `txn abort TOPIC` also need DESCRIBE on topic \
+`__transaction_state`.
+
+With all ACLs of its row, a command causes no refusal in the audit log, unless it looks at a \
+topic or group that you may not describe.
+For example, librdkafka looks up the group `quorate-cli` even if it joins none.
 """
 
 
@@ -226,7 +241,10 @@ def reference() -> str:
         for row in rows:
             command, comma, remark = row.usage.partition(",")
             whole = ", ".join(filter(None, (row.lists, row.details)))
-            lines.append(f"| `{command}`{comma}{remark} | {_words(row.needs)} | {_words(whole)} |")
+            needs = _words(row.needs)
+            if row.either:
+                needs += "; either " + " or ".join(map(_words, each_of(row.either)))
+            lines.append(f"| `{command}`{comma}{remark} | {needs} | {_words(whole)} |")
         lines.append("")
     return "\n".join(lines)
 

@@ -24,8 +24,8 @@ Modules:
 - `batches` sends many entries in few requests.
 - Operations are in `acls`, `cluster`, `compaction`, `configs`, `delays`, `groups`, `imports`,
   `offsets`, `pending_operations`, `records`, `tiering`, `topics`, `transactions` and `users`.
-- `coordinators` tells whether a list of groups or transactional ids can be complete, and
-  `visibility` whether ACLs hide something from a list.
+- `coordinators` tells whether a list of groups or transactional ids can be complete,
+  `visibility` whether ACLs hide something from a list, and `authorized` what they allow.
 """
 
 from __future__ import annotations

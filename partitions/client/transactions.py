@@ -282,7 +282,7 @@ async def find_hanging(
         raise _denied(
             ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "DESCRIBE on all transactional ids"
         )
-    metadata = await client.metadata(None if partitions is None else [_TOPIC])
+    metadata = await client.metadata()  # Asking for _TOPIC by name is a denial for most users.
     parts = [
         TopicPartition(topic.name or "", part.partition_index)
         for topic in metadata.topics

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable
 from pathlib import Path
+from typing import NamedTuple
 
 import click
 
@@ -21,7 +22,8 @@ from cli.input.values import Separator
 from cli.records.parsing import Headers, Outgoing, TextOptions
 from cli.shared_options import Header, Target, output_option, target_options
 from cli.terminal.output import emit_record, emit_rows, note
-from partitions.client import Client, ClientError, topics
+from metadata.cluster.acls import AclOperation
+from partitions.client import Client, ClientError, authorized, topics
 from partitions.errors import ErrorCode
 from partitions.tools.admin import configs, two_replicas
 from partitions.tools.admin.connecting import doing, run
@@ -90,42 +92,55 @@ def create(
     emit_record(output, about | {"dead_letters": dead_letter_topic})
 
 
+class _NewTopic(NamedTuple):
+    name: str
+    partitions: int
+    settings: dict[str, str]
+
+
 async def _create(
     client: Client, name: str, partitions: int, settings: dict[str, str], if_not_exists: bool
 ) -> bool:
     """Create the queue's topics and group settings, and return whether the queue's topic is new."""
     dead_letter_topic = PREFIX + name
     there = await require_queue(client)
-    for topic in sorted({name, dead_letter_topic} - there):
-        if await _exists_unlisted(client, topic):
-            there.add(topic)
+    of_messages = _NewTopic(name, partitions, OF_MESSAGES)
+    of_dead_letters = _NewTopic(dead_letter_topic, 1, OF_MESSAGES | OF_DEAD_LETTERS)
+    for topic in (of_messages, of_dead_letters):
+        if topic.name not in there and await _exists_unlisted(client, topic):
+            there.add(topic.name)
     if name in there and dead_letter_topic in there and not if_not_exists:
         raise AlreadyExists(
             f"queue {name} already exists; with --if-not-exists its settings are changed"
         )
     if name in there and not if_not_exists:
         raise AlreadyExists(f"topic {name} already exists; with --if-not-exists it becomes a queue")
+    owner = configs.ConfigOwner(configs.TOPIC, dead_letter_topic)
+    if dead_letter_topic in there:  # This comes first, so that its refusal changes nothing.
+        await _set(client, owner, OF_DEAD_LETTERS)
     # Set the group's settings before the topic exists, so that no worker starts with the defaults.
     await _set(client, configs.ConfigOwner(configs.GROUP, name), settings)
     if name not in there:
         await _drop_former_options(client, name, settings)
-    if not await _create_topic(client, dead_letter_topic, 1, OF_MESSAGES | OF_DEAD_LETTERS):
-        await _set(client, configs.ConfigOwner(configs.TOPIC, dead_letter_topic), OF_DEAD_LETTERS)
-    is_new = await _create_topic(client, name, partitions, OF_MESSAGES)
+    if dead_letter_topic not in there and not await _create_topic(client, of_dead_letters):
+        await _set(client, owner, OF_DEAD_LETTERS)
+    is_new = name not in there and await _create_topic(client, of_messages)
     if is_new:
         await two_replicas.warn(client, [name, dead_letter_topic])
     return is_new
 
 
-async def _exists_unlisted(client: Client, name: str) -> bool:
+async def _exists_unlisted(client: Client, topic: _NewTopic) -> bool:
     """Return whether a topic that brokers do not list exists, and is only hidden from the user.
 
-    A trial creation tells that. It also fails without the permission CREATE, before anything has
-    been changed.
+    A trial creation tells that. It also fails without the permission CREATE, or against the
+    cluster's policy, before anything has been changed.
     """
-    with doing(f"creating topic {name!r}"):
+    with doing(f"creating topic {topic.name!r}"):
         try:
-            await topics.create(client, name, 1, 1, validate_only=True, or_minimum=True)
+            await topics.create(
+                client, topic.name, topic.partitions, -1, topic.settings, validate_only=True
+            )
         except ClientError as error:
             if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
                 raise
@@ -170,9 +185,11 @@ def alter(name: str, settings: dict[str, str], output: str, target: Target) -> N
 async def _warn_of_retention(client: Client, topic: str, group: str) -> None:
     """Warn if the topic's retention could delete a message while it is still in backoff."""
     try:
+        if not (await authorized.on_topics(client)).allows(topic, AclOperation.DESCRIBE_CONFIGS):
+            return
         rows = await configs.describe(client, configs.ConfigOwner(configs.TOPIC, topic))
         rows += await configs.describe(client, configs.ConfigOwner(configs.GROUP, group))
-    except Failed:
+    except (Failed, ClientError):
         # The settings are changed already, and the user may lack the permission to read them.
         return
     values = {row["name"]: row["value"] for row in rows if row["value"] is not None}
@@ -190,8 +207,9 @@ async def _set(client: Client, owner: configs.ConfigOwner, values: dict[str, str
     )
 
 
-async def _create_topic(client: Client, name: str, partitions: int, config: dict[str, str]) -> bool:
+async def _create_topic(client: Client, topic: _NewTopic) -> bool:
     """Create a topic, and return False if it already exists."""
+    name, partitions, config = topic
     with doing(f"creating topic {name!r}"):
         made = await topics.create_all(client, [name], partitions, -1, config, idempotent=True)
         error = made[name]

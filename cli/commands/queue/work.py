@@ -27,6 +27,7 @@ from partitions.tools.admin.connecting import complete, connected, failure, long
 from partitions.tools.admin.queues.lookup import (
     ShareQueue,
     find_queue,
+    find_without_settings,
     hides_settings,
     require_only_reader,
 )
@@ -94,10 +95,9 @@ def work(
     if reason := obstacle(command[0]):
         raise Invalid(reason)
     target = long_running(target)
-    queue = run(target, require_settings, name)
-    run(target, _warn_of_new_group, name, queue.group)
+    queue, is_hidden = run(target, _find, name)
     locks, interrupts = MessageLocks(), Signals()
-    deliveries_max = DeliveriesMax(queue.group, target).ask
+    deliveries_max = DeliveriesMax(queue.group, target, is_hidden=is_hidden).ask
     with (
         closing(ProcessMarkers()) as markers,
         on_ending_signals(interrupts.receive),
@@ -137,10 +137,19 @@ async def require_settings(client: Client, name: str) -> ShareQueue:
     return queue
 
 
+async def _find(client: Client, name: str) -> tuple[ShareQueue, bool]:
+    """Return a worker's queue, and whether the settings of its group are hidden."""
+    queue = await find_without_settings(client, name)
+    if queue is None:
+        queue = await require_settings(client, name)
+        if not await hides_settings(client, queue.group):
+            return queue, False
+    await _warn_of_new_group(client, name, queue.group)
+    return queue, True
+
+
 async def _warn_of_new_group(client: Client, name: str, group: str) -> None:
     """Warn the first worker of a group if it cannot tell the queue `name` from a plain topic."""
-    if not await hides_settings(client, group):
-        return
     if await describe(client, group, [GroupProtocol.SHARE]) is None:
         note(
             f"quorate: warning: if {name} is only a topic, and not yet a queue, its new group "
@@ -214,10 +223,10 @@ class Failures:
 class DeliveriesMax:
     """Reads the group's share.delivery.count.limit, which may change while a worker runs."""
 
-    def __init__(self, group: str, target: Target) -> None:
+    def __init__(self, group: str, target: Target, *, is_hidden: bool = False) -> None:
         self._group = group
         self._target = target
-        self._last = self._read()
+        self._last = None if is_hidden else self._read()
 
     def _read(self) -> int | None:
         try:

@@ -19,7 +19,17 @@ from typing import Final
 
 from msgspec import MsgspecError, json
 
-from partitions.client import Client, ClientError, TopicPartition, offsets, records, results, topics
+from metadata.cluster.acls import AclOperation
+from partitions.client import (
+    Client,
+    ClientError,
+    TopicPartition,
+    authorized,
+    offsets,
+    records,
+    results,
+    topics,
+)
 from partitions.copy.batches import whole
 from partitions.copy.cluster.describing import hidden, latest_metadata
 from partitions.copy.model import JOURNAL, CopyUnavailable, pages
@@ -169,7 +179,12 @@ class MirrorJournal:
         if (cluster_id, topic_id) != (self._cluster_id, self._topic_id):
             self._cluster_id, self._topic_id = cluster_id, topic_id
             self._offset, self._sections = 0, {}
+            if self.exists and not await self._may_read():
+                self.is_denied = True
         await self.catch_up()
+
+    async def _may_read(self) -> bool:
+        return await authorized.on_topic(self._client, JOURNAL, AclOperation.READ)
 
     async def catch_up(self) -> None:
         """Read the records that other mirror processes have appended to the journal topic since the

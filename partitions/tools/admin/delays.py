@@ -5,11 +5,21 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, NamedTuple, TypedDict
 
+from metadata.cluster.acls import AclOperation
 from metadata.input.partition_names import shortened
 from metadata.input.text import hint
 from metadata.settings.delays import DELAY_MAX, DELAY_TARGET, DELAY_TARGET_ID
 from partitions import wire
-from partitions.client import ALL_ERRORS, Client, ClientError, configs, delays, results, topics
+from partitions.client import (
+    ALL_ERRORS,
+    Client,
+    ClientError,
+    authorized,
+    configs,
+    delays,
+    results,
+    topics,
+)
 from partitions.client.configs import ConfigOwnerType
 from partitions.errors import ErrorCode
 from partitions.tools.admin.connecting import doing
@@ -119,12 +129,14 @@ async def search(client: Client, likely: Iterable[str] = ()) -> DelayTopicSearch
     NAME in `likely` and for `delay.NAME`, a leader is then asked instead, which only needs the
     permission to describe the topic.
     """
-    listed = {x.name: x for x in (await client.metadata()).topics if x.name and x.partitions}
+    permissions = await authorized.on_topics(client)
+    listed = {name: topic for name, topic in permissions.described.items() if topic.partitions}
     names = sorted(name for name in listed if not name.startswith("__"))
+    readable = [name for name in names if permissions.allows(name, AclOperation.DESCRIBE_CONFIGS)]
     keys = [DELAY_TARGET, DELAY_TARGET_ID, DELAY_MAX]
     settings: dict[str, dict[str, str]] = {}
-    for at in range(0, len(names), TOPICS_PER_REQUEST):
-        some = names[at : at + TOPICS_PER_REQUEST]
+    for at in range(0, len(readable), TOPICS_PER_REQUEST):
+        some = readable[at : at + TOPICS_PER_REQUEST]
         said = await configs.readable(client, ConfigOwnerType.TOPIC, some, keys)
         settings |= {name: {k: v.value or "" for k, v in own.items()} for name, own in said.items()}
     for name in [prefix + each for each in likely for prefix in ("", DELAY_PREFIX)]:
@@ -178,12 +190,17 @@ async def delay_topics_of(client: Client, name: str) -> list[DelayTopic]:
     return found
 
 
-async def required_delay_topics(client: Client, name: str) -> list[DelayTopic]:
+async def required_delay_topics(
+    client: Client, name: str, *, warns: bool = True
+) -> list[DelayTopic]:
     """Return the delay topic `name`, or else the delay topics that deliver their due records to the
-    topic `name`. Raise NotFound if there are none, or Denied if they may be hidden."""
+    topic `name`. Raise NotFound if there are none, or Denied if they may be hidden.
+
+    With `warns`, tell the user if the topic may have further ones.
+    """
     result = await search(client, [name])
     if found := belonging_to(result.found, name):
-        if result.gap and found[0].name != name:
+        if warns and result.gap and found[0].name != name:
             note(f"quorate: {result.gap}")
         return found
     await _described(client, name)
@@ -249,6 +266,8 @@ async def create(
 async def checks_schemas(client: Client, topic: str) -> bool:
     """Return whether brokers validate the schemas of the topic's keys or values. Return False if
     the user may not read the topic's settings."""
+    if not await authorized.on_topic(client, topic, AclOperation.DESCRIBE_CONFIGS):
+        return False
     keys = [f"confluent.{field}.schema.validation" for field in ("key", "value")]
     said = await configs.describe(client, ConfigOwnerType.TOPIC, [topic], keys, accept=ALL_ERRORS)
     return any(each.value == "true" for each in said.get(topic, {}).values())

@@ -5,8 +5,10 @@ from __future__ import annotations
 
 from contextlib import suppress
 
+from metadata.cluster.acls import AclOperation
 from metadata.settings.delays import DELAY_TARGET
-from partitions.client import Client, ClientError, configs, delays
+from partitions.client import Client, ClientError, authorized, configs, delays
+from partitions.client.authorized import AuthorizedTopics
 from partitions.client.client import ALL_ERRORS
 from partitions.errors import ErrorCode
 
@@ -15,13 +17,30 @@ async def final_topic(client: Client, topic: str) -> str:
     """Return the topic in which records produced to `topic` end up. That is `topic` itself, unless
     it is a delay topic, which forwards due records to a target; a chain of targets is followed to
     its end."""
-    passed = {topic}
-    while (target := await _target_of(client, topic)) and target not in passed:
+    return (await follow(client, topic))[0]
+
+
+async def follow(client: Client, topic: str) -> tuple[str, AuthorizedTopics]:
+    """Return the result of `final_topic`, and what the user may do with that topic."""
+    passed, permissions = {topic}, await authorized.on_topics(client, [topic])
+    while (target := await _target_of(client, topic, permissions)) and target not in passed:
+        if len(passed) == 1:  # The targets may be hidden, so they are not asked for by name.
+            permissions = await authorized.on_topics(client)
         passed.add(topic := target)
-    return topic
+    return topic, permissions
 
 
-async def _target_of(client: Client, topic: str) -> str:
+async def _target_of(client: Client, topic: str, permissions: AuthorizedTopics) -> str:
+    if permissions.allows(topic, AclOperation.DESCRIBE_CONFIGS):
+        return await _configured_target(client, topic)
+    if permissions.allows(topic):
+        # A delay topic's leader also tells those who may not read its settings.
+        with suppress(ClientError):
+            return (await delays.describe(client, topic, 0)).target
+    return ""
+
+
+async def _configured_target(client: Client, topic: str) -> str:
     kind = configs.ConfigOwnerType.TOPIC
     try:
         found = await configs.describe(client, kind, [topic], [DELAY_TARGET], accept=ALL_ERRORS)
@@ -29,9 +48,5 @@ async def _target_of(client: Client, topic: str) -> str:
         if error.code != ErrorCode.UNSUPPORTED_VERSION:
             raise
         return ""  # A broker without settings has no delay topics.
-    if entry := found.get(topic, {}).get(DELAY_TARGET):
-        return entry.value or ""
-    # A delay topic's leader also tells those who may not read its settings.
-    with suppress(ClientError):
-        return (await delays.describe(client, topic, 0)).target
-    return ""
+    entry = found.get(topic, {}).get(DELAY_TARGET)
+    return "" if entry is None else entry.value or ""

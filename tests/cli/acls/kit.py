@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 import subprocess
 from collections.abc import Callable, Iterable, Iterator
@@ -35,6 +36,7 @@ from partitions.client.groups import descriptions
 from partitions.copy.cluster import describing
 from partitions.records import Record, build_batch, parse_header
 from partitions.security import Principal
+from partitions.security.audit import AuditLog
 from partitions.testing import SimCluster
 from partitions.testing.serving import ServerConnection
 from partitions.tools.admin.configs import BROKER, GROUP, TOPIC
@@ -77,6 +79,10 @@ class Site:
         raise NotImplementedError
 
     def command(self, line: str, *, as_user: bool = False) -> Result:
+        raise NotImplementedError
+
+    def denials(self) -> list[str]:
+        """The refusals in the audit log so far, written like ACLs."""
         raise NotImplementedError
 
     def admin(self, *lines: str) -> None:
@@ -128,7 +134,15 @@ class SimSite(Site):
             if self._as_user:  # Simulated clients do not authenticate.
                 connection._session.authenticated(Principal("User", USER))
 
+        def refused(_log: AuditLog, _caller: Any, operation: Any, resource: Any) -> None:
+            self._denials.append(f"{operation.name} {resource.kind.name.lower()}:{resource.name}")
+
+        self._denials: list[str] = []
         monkeypatch.setattr(ServerConnection, "__init__", connect)
+        monkeypatch.setattr(AuditLog, "refused", refused)
+
+    def denials(self) -> list[str]:
+        return list(self._denials)
 
     def run(self, work: Any) -> Any:
         return self.cluster.run(work)
@@ -191,6 +205,10 @@ class LiveSite(Site):
 
     def run(self, work: Any) -> Any:
         return sockets.run(work)
+
+    def denials(self) -> list[str]:
+        refusal = r"access refused.* operation=(\w+) .*resource=(\S+)"
+        return [" ".join(each) for each in re.findall(refusal, self.broker.log.read_text())]
 
     def options(self, as_user: bool, names: tuple[str, str] = ("-b", "--client-config")) -> str:
         """The options that lead a command to this broker."""

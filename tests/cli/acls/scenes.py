@@ -205,6 +205,9 @@ SCENES = {
     "registry serve": Scene("+ --listen 0 --timeout 3", nodes=0, serves=register),
     "console": Scene("+ --listen 0", nodes=0, serves=str, varies=NUMBERS),
     "queue create QUEUE": Scene("+", check="config list --group QUEUE --changed"),
+    "queue create QUEUE --if-not-exists, if it exists": Scene(
+        "+ --deliveries 2", QUEUE, "config list --group QUEUE --changed"
+    ),
     "queue alter QUEUE": Scene("+ --backoff 1s", QUEUE, "config list --group QUEUE --changed"),
     "queue list": Scene(
         "+",

@@ -10,6 +10,8 @@ import pytest
 
 from cli.commands.queue import work
 from metadata.cluster.acls import AclPermission
+from partitions import wire
+from partitions.client import Client
 from partitions.client.groups.share_consumer import ShareConsumer
 from partitions.internal_topics import CONSUMER_OFFSETS, TRANSACTION_STATE
 from tests.cli.acls.kit import SimSite, acl
@@ -197,3 +199,43 @@ def test_queue_alter_names_the_permission_that_changes_settings(site):
     site.allow("DESCRIBE topic:t")
     refused = site.command("queue alter t --backoff 1s", as_user=True)
     assert refused.code == 1 and "ALTER_CONFIGS" in refused.err, refused
+
+
+@pytest.mark.parametrize("line", ["queue list q", "delay describe q"])
+def test_a_named_topic_gets_no_warning_about_others(site, line):
+    site = site()
+    site.admin("queue create q", "delay create q", "topic create other -p 1")
+    site.allow("DESCRIBE topic:*", "DESCRIBE group:q", "DESCRIBE_CONFIGS group:q")
+    result = site.user(line)
+    assert (result.code, result.err) == (0, "")
+
+
+def test_optional_questions_cause_no_denial(site, monkeypatch):
+    monkeypatch.setattr(work, "run_worker", lambda *arguments: Counter())
+    site = site()
+    site.admin("queue create q", "delay create q")
+    site.allow("READ topic:q", "READ group:q", "DESCRIBE topic:delay.q", "DESCRIBE cluster")
+    for line in ("queue work q -- true", "delay describe q"):
+        assert (site.user(line).code, site.denials()) == (0, []), line
+
+
+def test_a_refusal_of_queue_create_changes_nothing(site):
+    site = site()
+    site.admin("queue create q")
+    site.allow("CREATE cluster", "WRITE topic:dlq.q", "ALTER_CONFIGS group:q")
+    before = site.command("config list --group q --changed").out
+    assert "ALTER_CONFIGS" in denial(site.user("queue create q --if-not-exists --deliveries 2"))
+    assert site.command("config list --group q --changed").out == before
+
+
+def test_the_trial_of_queue_create_has_the_real_values(site, monkeypatch):
+    site, asked, send = site(), {True: [], False: []}, Client._send
+
+    def recording(client, to, request, *options):
+        if isinstance(request, wire.create_topics.CreateTopicsRequest):
+            asked[request.validate_only] += map(repr, request.topics)
+        return send(client, to, request, *options)
+
+    monkeypatch.setattr(Client, "_send", recording)
+    site.admin("queue create q -p 3")
+    assert sorted(asked[True]) == sorted(asked[False]) and len(asked[True]) == 2

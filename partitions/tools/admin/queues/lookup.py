@@ -8,9 +8,10 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
+from metadata.cluster.acls import AclOperation
 from metadata.input.partition_names import shortened
 from metadata.settings import ConfigSource
-from partitions.client import Client, ClientError, configs, results
+from partitions.client import Client, ClientError, authorized, configs, results
 from partitions.client.groups import progress
 from partitions.client.groups.descriptions import (
     GroupProtocol,
@@ -20,6 +21,7 @@ from partitions.client.groups.descriptions import (
     list_groups,
 )
 from partitions.errors import ErrorCode
+from partitions.tools.admin.cluster_description import levels
 from partitions.tools.admin.delays import DELAY_PREFIX
 from partitions.tools.admin.topic_partitions import (
     creation_advice,
@@ -181,6 +183,31 @@ async def _find(
     )
 
 
+async def find_without_settings(client: Client, name: str) -> ShareQueue | None:
+    """Find a queue without causing a denial, if its group's settings are known to be hidden and no
+    other group can be meant. Otherwise return None."""
+    topic, _, group = name.partition(":")
+    try:
+        # Apache Kafka may leave DESCRIBE_CONFIGS out of a group's operations.
+        if await levels(client) is None:
+            return None
+        if await authorized.on_group(client, group or topic, AclOperation.DESCRIBE_CONFIGS):
+            return None
+    except ClientError:
+        return None
+    await require_queue(client, topic)
+    if not group:
+        for other in await _share_groups(client):
+            if other != topic and topic in await topics_read_by(client, other):
+                return None
+    return ShareQueue(name, topic, group or topic, None)
+
+
+async def _share_groups(client: Client) -> list[str]:
+    listed = await client.retrying(partial(list_all_groups, client), idempotent=True)
+    return [each.group for each in listed if each.type == GroupProtocol.SHARE]
+
+
 async def find_with_dead_letters(client: Client, name: str) -> ShareQueue:
     """Find a queue as `find_queue` does, but raise Denied if its dead-letter topic is hidden. Tell
     the user if that topic is only assumed, because the group's settings are hidden."""
@@ -202,8 +229,7 @@ async def require_only_reader(client: Client, topic: str) -> None:
     This is for a user from whom the groups' settings are hidden. Joining the group of the topic's
     name would start a second group, which gets every message again.
     """
-    listed = await client.retrying(partial(list_all_groups, client), idempotent=True)
-    shared = [each.group for each in listed if each.type == GroupProtocol.SHARE]
+    shared = await _share_groups(client)
     for group in [] if topic in shared else shared:
         if topic in await topics_read_by(client, group):
             raise Denied(

@@ -8,8 +8,16 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import NamedTuple
 
+from metadata.cluster.acls import AclOperation
 from partitions import wire
-from partitions.client import Client, ClientError, LeaderDestination, TopicPartition, results
+from partitions.client import (
+    Client,
+    ClientError,
+    LeaderDestination,
+    TopicPartition,
+    authorized,
+    results,
+)
 from partitions.client.errors import unless_lacking
 from partitions.client.groups import progress
 from partitions.client.groups.descriptions import GroupProtocol
@@ -125,6 +133,7 @@ class RecordCounter:
         self._client = client
         self._committed = committed
         self._left = BYTES_MAX if bytes_max is None else bytes_max
+        self._readable: dict[str, bool] = {}
 
     async def count(self, partition: TopicPartition, at: int, end: int) -> int:
         """Count the partition's records from offset `at` up to `end`, exclusive.
@@ -135,6 +144,8 @@ class RecordCounter:
         count, before = 0, -1
         while before < at < end and self._left > 0:
             try:
+                if not await self._may_read(partition.topic):
+                    break
                 part = await fetch(
                     self._client, partition, at, max_bytes=FETCH_BYTES, committed=self._committed
                 )
@@ -151,6 +162,13 @@ class RecordCounter:
                     count += _records_in(header, batch, at, end)
                 at = header.next_offset
         return count + max(0, end - at)
+
+    async def _may_read(self, topic: str) -> bool:
+        if topic not in self._readable:
+            self._readable[topic] = await authorized.on_topic(
+                self._client, topic, AclOperation.READ
+            )
+        return self._readable[topic]
 
 
 def _records_in(header: BatchHeader, batch: memoryview, first: int, end: int) -> int:

@@ -93,7 +93,11 @@ async def listed(client: Client, names: Sequence[str]) -> list[QueueStats]:
     for text in await gaps(client, queues, topics):
         note(f"quorate: {text}")
     by_target: dict[str, list[delays.DelayTopic]] = {}
-    for delay_topic in await delays.all_delay_topics(client, [each.topic for each in queues]):
+    likely = [name for each in queues for name in (each.topic, each.dead_letter_topic) if name]
+    search = await delays.search(client, likely)
+    if search.gap and not names:
+        note(f"quorate: {search.gap}")
+    for delay_topic in search.found:
         by_target.setdefault(delay_topic.target, []).append(delay_topic)
     groups: dict[str, _Group] = {}
     rows, share_counts = [], ShareCounts(client)

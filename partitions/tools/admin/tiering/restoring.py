@@ -11,6 +11,7 @@ import time
 from collections.abc import Mapping
 from typing import Final
 
+from metadata.cluster.acls import AclOperation
 from metadata.cluster.feature_levels import LEVEL_FEATURE, TIERING_UPKEEP
 from metadata.settings.definition import STORED_BYTES_MAX
 from metadata.settings.tiering import (
@@ -21,7 +22,16 @@ from metadata.settings.tiering import (
     restored_offsets,
 )
 from partitions import wire
-from partitions.client import ALL_ERRORS, ANY, Client, ClientError, TopicPartition, configs, topics
+from partitions.client import (
+    ALL_ERRORS,
+    ANY,
+    Client,
+    ClientError,
+    TopicPartition,
+    authorized,
+    configs,
+    topics,
+)
 from partitions.client.configs import ConfigOwnerType
 from partitions.copy.cluster.settings import follows_source
 from partitions.errors import ErrorCode
@@ -114,7 +124,9 @@ async def _replicas(client: Client) -> int:
     brokers, key = await client.brokers(), "default.replication.factor"
     node = min(brokers)
     kind, wanted = ConfigOwnerType.BROKER, min(REPLICAS, len(brokers))
-    said = await configs.describe(client, kind, [str(node)], [key], brokers[node], ALL_ERRORS)
+    said = {}
+    if await authorized.on_cluster(client, AclOperation.DESCRIBE_CONFIGS):
+        said = await configs.describe(client, kind, [str(node)], [key], brokers[node], ALL_ERRORS)
     default = next((int(own[key].value or 1) for own in said.values() if key in own), 1)
     return wanted if wanted > default else -1
 

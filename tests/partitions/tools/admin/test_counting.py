@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from partitions.client import sockets
+from partitions.client import TopicPartition, sockets
 from partitions.records import Record, build_batch, parse_header
 from partitions.tools.admin.queues import progress
 
@@ -31,11 +31,15 @@ def leader(monkeypatch: pytest.MonkeyPatch) -> None:
         found = next((each for each in LOG if parse_header(each).last_offset >= offset), b"")
         return SimpleNamespace(records=found, aborted_transactions=None)
 
+    async def is_allowed(*_: Any) -> bool:
+        return True
+
     monkeypatch.setattr(progress, "fetch", fetch)
+    monkeypatch.setattr(progress.authorized, "on_topic", is_allowed)
 
 
 def count(first: int, end: int) -> int:
-    return sockets.run(progress.RecordCounter(None).count(("t", 0), first, end))
+    return sockets.run(progress.RecordCounter(None).count(TopicPartition("t", 0), first, end))
 
 
 @pytest.mark.parametrize(
