@@ -19,7 +19,6 @@ from metadata.input.files import InvalidFile
 from metadata.input.properties import PROPERTIES_MAX, Property, parse_properties
 from partitions.tools.client_settings import java_clients, registries
 from partitions.tools.client_settings.providers import files_of, resolved, uses_environment
-from partitions.tools.client_settings.renewal import PASSWORDS
 
 ADDRESSES: Final = "bootstrap.servers"
 _OF_JAVA: Final = (
@@ -54,6 +53,11 @@ application.
 With the application's values, a command would commit the application's offsets, fence its
 transactional producer, or never see the end of a partition.
 """
+_PASSWORDS: Final = (
+    "sasl.password",
+    "sasl.oauthbearer.client.secret",
+    "sasl.oauthbearer.client.credentials.client.secret",
+)
 _IN_JAAS: Final = re.compile(r"""\b(?:password|clientSecret)\s*=\s*("[^"]*"|'[^']*'|\S+)""")
 _NAMES_SHOWN: Final = 20
 _NAME_CHARACTERS_MAX: Final = 80
@@ -72,6 +76,11 @@ class ClientSettings(NamedTuple):
     """The paths of the files that were read for the settings."""
     read_again: Callable[[], ClientSettings] | None = None
     is_password_from_environment: bool = False
+
+    @property
+    def has_password(self) -> bool:
+        """Return whether there is a password, or a client secret of OAuth."""
+        return not self.settings.keys().isdisjoint(_PASSWORDS)
 
     def warnings(self) -> list[str]:
         """Return a warning that names the ignored settings, or nothing if there are none."""
@@ -104,7 +113,7 @@ def _password_as_written(given: Sequence[Property]) -> str:
     """Return the password or the client secret, with its variables unresolved."""
     text = ""
     for name, value, _ in given:
-        if name in PASSWORDS:
+        if name in _PASSWORDS:
             text = value
         elif name == java_clients.JAAS:
             option = _IN_JAAS.search(value)

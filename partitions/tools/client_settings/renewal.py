@@ -18,11 +18,6 @@ from partitions.tools.notices import note
 if TYPE_CHECKING:
     from partitions.tools.client_settings.client_files import ClientSettings
 
-PASSWORDS: Final = (
-    "sasl.password",
-    "sasl.oauthbearer.client.secret",
-    "sasl.oauthbearer.client.credentials.client.secret",
-)
 _RENEWED: Final = ("ssl.", "sasl.", "https.")
 _FIXED: Final = ("security.protocol", "sasl.mechanism")
 _TLS_FILES: Final = tuple(
@@ -79,7 +74,7 @@ class CredentialFiles:
         """Return whether only a restart can change the password or the client secret, because it
         came from an option, the environment or a pipe."""
         for layer in reversed(self._layers):
-            if not layer.settings.keys().isdisjoint(PASSWORDS):
+            if layer.has_password:
                 is_read_once = layer.read_again is None or any(map(_is_pipe, layer.files))
                 return is_read_once or layer.is_password_from_environment
         return False
