@@ -204,6 +204,13 @@ class SimCluster:
         self.cut_one_way(one, other)
         self.cut_one_way(other, one)
 
+    def move_away(self, client: SimNetwork, round_trip_s: float) -> None:
+        """Give the links between a client and all brokers this round trip."""
+        one_way_us = round(round_trip_s * 500_000)
+        for node in self.brokers:
+            for ends in (client.address, node), (node, client.address):
+                self.world.network.degrade(*ends, delay_min_us=one_way_us, delay_max_us=one_way_us)
+
     def heal(self) -> None:
         """Restore every link."""
         self.world.note(-1, "heal")

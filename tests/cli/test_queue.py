@@ -96,6 +96,9 @@ class FakeMember:
         self.locked_max = max(self.locked_max, len(self.locked))
         return found
 
+    async def acknowledge_due(self, due):
+        return {position: await self.acknowledge(*each) for position, each in enumerate(due)}
+
     async def acknowledge(self, each: AcquiredRecord, kind: int) -> None:
         if kind == RENEW:
             self.renewed.set()

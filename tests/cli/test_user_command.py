@@ -20,7 +20,7 @@ from cli.commands.queue.worker import QueueWorker
 from cli.supervision.user_command import UserCommand
 from metadata import blocking
 from partitions.client import ClientError
-from partitions.client.groups.share_consumer import RELEASE, RENEW
+from partitions.client.groups.share_consumer import RENEW
 from partitions.errors import ErrorCode
 from raftlog import launcher
 from tests.cli.test_queue import FakeMember
@@ -110,8 +110,9 @@ def test_a_worker_ends_the_command_of_a_lost_message(broker, capsys):
     with ThreadPoolExecutor(1) as pool:
         worker = QueueWorker(queue, run, pool, 1, locks)
         worker.work(lambda: bool(queue.waiting))
-    assert worker.finished == {RELEASE: 1}
-    assert "so its command was terminated" in capsys.readouterr().err
+    assert not worker.finished and not queue.acknowledged
+    said = capsys.readouterr().err
+    assert "so its command was terminated" in said and "its lock is lost" in said
 
 
 def test_a_service_outlasts_the_command_that_has_started_it():

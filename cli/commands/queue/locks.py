@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 
+from partitions.client import ClientError
 from partitions.client.groups.share_consumer import AcquiredRecord
 
 
@@ -19,6 +20,7 @@ class MessageLocks:
         self._valid: dict[int, tuple[float, float]] = {}
         """Maps the `id()` of each acquired message to the start of its lock and the lock's
         duration, in seconds."""
+        self._refusals: dict[int, ClientError] = {}
 
     def prove(self, message: AcquiredRecord, since_s: float, lock_s: float) -> None:
         """Record that a broker has granted or renewed the message's lock for `lock_s` seconds.
@@ -28,9 +30,19 @@ class MessageLocks:
         """
         self._valid[id(message)] = since_s, lock_s
 
-    def drop(self, message: AcquiredRecord) -> None:
-        """Forget a message's lock, because it was lost or the message is finished."""
+    def refuse(self, message: AcquiredRecord, error: ClientError) -> None:
+        """Record that the message's lock is lost, because its renewal has failed with `error`."""
         self._valid.pop(id(message), None)
+        self._refusals[id(message)] = error
+
+    def refusal(self, message: AcquiredRecord) -> ClientError | None:
+        """Return the error with which the renewal of the message's lock has failed, if it has."""
+        return self._refusals.get(id(message))
+
+    def drop(self, message: AcquiredRecord) -> None:
+        """Forget a message that is finished, or will not run."""
+        self._valid.pop(id(message), None)
+        self._refusals.pop(id(message), None)
 
     def left(self, message: AcquiredRecord) -> float:
         """Return the fraction of the message's lock time that remains, which is 0 or less if it is

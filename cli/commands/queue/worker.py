@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from functools import partial
 
 from cli.commands.queue.locks import MessageLocks
 from cli.commands.queue.starting import CannotStart
 from cli.terminal.output import note
+from partitions.client import ClientError
 from partitions.client.groups.share_consumer import (
     RELEASE,
     RENEW,
     UNUSED,
     AcquiredRecord,
+    DueAcknowledgement,
     ShareConsumer,
 )
 from partitions.tools.admin.connecting import complete, told
@@ -29,6 +32,9 @@ QUIET_S = 10.0
 """At least this many seconds pass between two notes about repeated failures."""
 RENEWALS = 3
 """The worker renews a message's lock this many times within the lock's duration."""
+
+OnOutcome = Callable[[ClientError | None], None]
+"""Called with the error of an acknowledgement, or with None once it is durable."""
 
 
 class QueueWorker:
@@ -52,6 +58,8 @@ class QueueWorker:
         self._run = run
         self._parallel = parallel
         self._running: dict[Future[int], AcquiredRecord] = {}
+        self._ended: list[tuple[DueAcknowledgement, OnOutcome]] = []
+        """The messages that need only their acknowledgement. It is empty at each fetch."""
         self._takes_no_more = False
         """While this is true, the worker fetches no further messages.
 
@@ -91,10 +99,17 @@ class QueueWorker:
         # overestimates how long a lock lasts.
         asked_s = time.monotonic()
         found = complete(self._member.fetch(free_slots, WAIT_S)) if free_slots else []
-        for message in self._runnable(found):
+        runnable = self._runnable(found)
+        for message in runnable:
             self._locks.prove(message, asked_s, message.session.lock_s)
-            if self._keep_lock(message):  # The fetch may have waited long for another broker.
+        # The fetch may have waited long for another broker.
+        if self._ended or any(map(self._needs_renewal, runnable)):
+            self._acknowledge_due(runnable)
+        for message in runnable:
+            if self._locks.left(message) > 0:
                 self._running[self._start(message)] = message
+            else:
+                self._locks.drop(message)
         if self._running:
             self._idle_since_s = None
             self._wait(0.0 if free_slots > len(found) else WAIT_S)
@@ -105,8 +120,8 @@ class QueueWorker:
             self._idle_since_s = time.monotonic()
 
     def _runnable(self, found: list[AcquiredRecord]) -> list[AcquiredRecord]:
-        """Return the fetched messages that may be processed now, and give the others back to the
-        broker without using up a delivery attempt.
+        """Return the fetched messages that may be processed now, and mark the others to be given
+        back without using up a delivery attempt.
 
         A broker marks a message as isolated if it suspects it of crashing workers, and such a
         message must be processed alone. The others are given back at once, because each would lose
@@ -119,7 +134,7 @@ class QueueWorker:
         kept = [] if self._running else isolated[:1]
         for message in found:
             if message not in kept:
-                self._acknowledge(message, UNUSED)
+                self._end(message, UNUSED)
         return kept
 
     def _start(self, message: AcquiredRecord) -> Future[int]:
@@ -151,50 +166,80 @@ class QueueWorker:
     def _wait(self, limit_s: float = WAIT_S) -> None:
         """Wait up to `limit_s` for a command to exit, acknowledge finished messages, and renew
         locks."""
-        for each in wait(self._running, limit_s, FIRST_COMPLETED).done:
-            self._finish(each, self._running.pop(each))
-        for message in self._running.values():
-            if self._locks.left(message) > 0:
-                self._keep_lock(message)
-        complete(self._member.keep())
+        wait(self._running, limit_s, FIRST_COMPLETED)
+        self._acknowledge_due()
 
-    def _keep_lock(self, message: AcquiredRecord) -> bool:
-        """Renew the message's lock if that is due, and return False if the lock is lost."""
-        if self._locks.left(message) > 1 - 1 / RENEWALS:
-            return True
-        asked_s = time.monotonic()
-        if self._acknowledge(message, RENEW) is not None:
-            self._locks.drop(message)
-            return False
-        self._locks.prove(message, asked_s, message.session.lock_s)
-        return True
+    def _acknowledge_due(self, starting: Sequence[AcquiredRecord] = ()) -> None:
+        """Send all acknowledgements and renewals that are due, in one request for each broker.
+
+        After a lost lock that takes several rounds. Each also carries what has become due since.
+        """
+        while True:
+            for result in [each for each in self._running if each.done()]:
+                self._finish(result, self._running.pop(result))
+            asked_s = time.monotonic()
+            due, self._ended = self._ended, []
+            # The command of an expired lock is being killed. One that has not started may yet run.
+            alive = [each for each in self._running.values() if self._locks.left(each) > 0]
+            for message in filter(self._needs_renewal, [*alive, *starting]):
+                renewed = partial(self._renewed, message, asked_s)
+                due.append((DueAcknowledgement(message, RENEW), renewed))
+            outcomes = (
+                complete(self._member.acknowledge_due([each for each, _ in due])) if due else {}
+            )
+            for position, (each, on_outcome) in enumerate(due):
+                if position in outcomes:
+                    on_outcome(outcomes[position])
+                elif each.kind != RENEW:
+                    self._ended.append((each, on_outcome))
+            complete(self._member.keep())
+            if len(outcomes) == len(due) and not self._ended:
+                return
+
+    def _needs_renewal(self, message: AcquiredRecord) -> bool:
+        return not self._locks.refusal(message) and self._locks.left(message) <= 1 - 1 / RENEWALS
+
+    def _renewed(self, message: AcquiredRecord, asked_s: float, error: ClientError | None) -> None:
+        if error is None:
+            self._locks.prove(message, asked_s, message.session.lock_s)
+        else:
+            self._locks.refuse(message, error)
+
+    def _end(
+        self, message: AcquiredRecord, kind: int, on_outcome: OnOutcome = lambda error: None
+    ) -> None:
+        self._ended.append((DueAcknowledgement(message, kind), on_outcome))
 
     def _finish(self, result: Future[int], message: AcquiredRecord) -> None:
+        refusal = self._locks.refusal(message)
         self._locks.drop(message)
         try:
             kind = result.result()
         except CannotStart as error:
-            self._give_back(message, error)
+            self._end(message, UNUSED, partial(self._given_back, message, error))
             return
-        lost = self._acknowledge(message, kind)
+        if refusal is None:
+            self._end(message, kind, partial(self._acknowledged, message, kind))
+        else:  # It would fail the others of its request, or end a later delivery to this worker.
+            self._acknowledged(message, kind, refusal)
+
+    def _acknowledged(self, message: AcquiredRecord, kind: int, lost: ClientError | None) -> None:
         if lost is None:
             self.finished[kind] += 1
             return
         where = f"message {message.record.offset} of partition {message.source.partition}"
-        note(f"quorate: {where} is delivered again, because its lock is lost: {lost}")
+        note(f"quorate: {where} is delivered again, because its lock is lost: {told(lost)}")
 
-    def _acknowledge(self, message: AcquiredRecord, kind: int) -> str | None:
-        error = complete(self._member.acknowledge(message, kind))
-        return None if error is None else told(error)
-
-    def _give_back(self, message: AcquiredRecord, error: CannotStart) -> None:
+    def _given_back(
+        self, message: AcquiredRecord, error: CannotStart, refused: ClientError | None
+    ) -> None:
         # UNUSED returns the message without counting a delivery. If the broker refuses that,
         # RELEASE counts one. The worker then stops, so that it does not use up the deliveries of
         # messages that it never ran.
-        refused = self._acknowledge(message, UNUSED)
         if refused is not None:
-            note(f"quorate: the delivery of message {message.record.offset} may count: {refused}")
-            self._acknowledge(message, RELEASE)
+            offset = message.record.offset
+            note(f"quorate: the delivery of message {offset} may count: {told(refused)}")
+            self._end(message, RELEASE)
         if refused is not None or not error.temporary:
             self._failure = error
             return

@@ -46,6 +46,8 @@ and renew acquisition locks."""
 _SESSION_EPOCH_MAX: Final = 2**31 - 1
 """After this epoch a share session goes on with 1, because 0 would open a new one."""
 _FORGOTTEN: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH)
+_NONE_APPLIED: Final = (ErrorCode.INVALID_RECORD_STATE, ErrorCode.INVALID_REQUEST)
+"""With these errors, a broker refuses all of a partition's acknowledgements because of one."""
 _FOR_GOOD: Final = (
     ErrorCode.TOPIC_AUTHORIZATION_FAILED,
     ErrorCode.GROUP_AUTHORIZATION_FAILED,
@@ -79,6 +81,17 @@ class AcquiredRecord(NamedTuple):
     """Whether the broker suspects that the record crashes its consumers. The member should then
     process no other record at the same time. The broker cannot enforce that, because the member may
     have records from other brokers."""
+
+
+class DueAcknowledgement(NamedTuple):
+    """An acquired record, and the acknowledge type to send for it."""
+
+    message: AcquiredRecord
+    kind: int
+
+
+Outcomes = dict[int, ClientError | None]
+"""The error of each acknowledgement, or None if it is durable, by its position among those due."""
 
 
 class Fetched(NamedTuple):
@@ -127,6 +140,8 @@ class ClientShareSession:
         self._held_s = held_s
         self._epoch = 0
         self._partitions: Set[PartitionId] = set()
+        self._portions: dict[PartitionId, int] = {}
+        """The most acknowledgements to send at once, for each partition that has refused some."""
         self.is_closed = False
         self.lock_s = 30.0
         """The lock on a record that this member has acquired expires after this many seconds,
@@ -190,26 +205,89 @@ class ClientShareSession:
     async def acknowledge(self, partition: PartitionId, done: Acknowledgements) -> None:
         """Acknowledge records of one partition, and return when the broker has made that
         durable."""
+        if error := (await self._acknowledge({partition: done}))[partition]:
+            raise error
+
+    async def acknowledge_due(self, due: Mapping[int, DueAcknowledgement]) -> Outcomes:
+        """Send one request for `due`, and return the outcomes that it has settled.
+
+        One lost lock fails all of its partition's acknowledgements. They stay unsettled, and later
+        calls send half as many each time, until the lost one is alone. Sending each alone at once
+        would take so many round trips that the other locks expire.
+        """
+        parts: dict[PartitionId, dict[int, DueAcknowledgement]] = {}
+        for key, each in sorted(due.items(), key=lambda item: item[1].kind != RENEW):
+            part = parts.setdefault(each.message.source, {})
+            if len(part) < self._portions.get(each.message.source, len(due)):
+                part[key] = each
+        errors = await self._acknowledge(
+            {
+                partition: [(each.message.record.offset, each.kind) for each in part.values()]
+                for partition, part in parts.items()
+            }
+        )
+        outcomes: Outcomes = {}
+        for partition, part in parts.items():
+            error = errors[partition]
+            outcomes |= dict.fromkeys(self._settled(partition, part, error), error)
+        if len(outcomes) == len(due):
+            self._portions.clear()
+        return outcomes
+
+    def _settled(
+        self,
+        partition: PartitionId,
+        sent: Mapping[int, DueAcknowledgement],
+        error: ClientError | None,
+    ) -> list[int]:
+        """Return the keys in `sent` whose outcome is `error`, and choose the next portion."""
+        if error is None:
+            if partition in self._portions:
+                self._portions[partition] = 2 * len(sent)
+            return list(sent)
+        if error.code in _NONE_APPLIED and len(sent) > 1:
+            self._portions[partition] = len(sent) // 2
+            return []
+        # A broker stores no renewals, so they can succeed alone where it failed to store the rest.
+        stored = [key for key, each in sent.items() if each.kind != RENEW]
+        if 0 < len(stored) < len(sent):
+            self._portions[partition] = len(sent) - len(stored)
+            return stored
+        return list(sent)
+
+    async def _acknowledge(
+        self, done: Mapping[PartitionId, Acknowledgements]
+    ) -> dict[PartitionId, ClientError | None]:
         schema = wire.share_acknowledge
         self._require_open(for_locks=True)
-        batches = [
-            schema.AcknowledgementBatch(first_offset=n, last_offset=n, acknowledge_types=[kind])
-            for n, kind in sorted(done)
-        ]
-        part = schema.AcknowledgePartition(
-            partition_index=partition.partition, acknowledgement_batches=batches
-        )
+
+        def part(of: PartitionId) -> wire.share_acknowledge.AcknowledgePartition:
+            batches = [
+                schema.AcknowledgementBatch(first_offset=n, last_offset=n, acknowledge_types=[kind])
+                for n, kind in sorted(done[of])
+            ]
+            return schema.AcknowledgePartition(
+                partition_index=of.partition, acknowledgement_batches=batches
+            )
+
         request = schema.ShareAcknowledgeRequest(
             group_id=self._group,
             member_id=self._member,
             share_session_epoch=self._epoch,
-            is_renew_ack=any(kind == RENEW for _, kind in done),
-            topics=[schema.AcknowledgeTopic(topic_id=partition.topic_id, partitions=[part])],
+            is_renew_ack=any(kind == RENEW for own in done.values() for _, kind in own),
+            topics=[
+                schema.AcknowledgeTopic(topic_id=topic, partitions=[part(each) for each in own])
+                for topic, own in _by_topic(done)
+            ],
         )
+        lacking = ClientError.of(ErrorCode.UNKNOWN_SERVER_ERROR, "the response lacks the partition")
+        errors: dict[PartitionId, ClientError | None] = dict.fromkeys(done, lacking)
         for topic in (await self._send(request)).responses:
             for each in topic.partitions:
-                if each.error_code:
-                    raise ClientError.of(each.error_code, each.error_message)
+                code = each.error_code
+                error = ClientError.of(code, each.error_message) if code else None
+                errors[PartitionId(topic.topic_id, each.partition_index)] = error
+        return errors
 
     def _require_open(self, *, for_locks: bool) -> None:
         if self.is_closed or (for_locks and not self._epoch):
@@ -407,11 +485,27 @@ class ShareConsumer:
 
         An error is returned if the lock is lost. The record is then delivered again.
         """
-        try:
-            await message.session.acknowledge(message.source, [(message.record.offset, kind)])
-        except ClientError as error:
-            return error
-        return None
+        return (await self.acknowledge_due([DueAcknowledgement(message, kind)]))[0]
+
+    async def acknowledge_due(self, due: Sequence[DueAcknowledgement]) -> Outcomes:
+        """Send one request to each broker of `due`, concurrently, and return the outcomes.
+
+        An acknowledgement without an outcome has to be passed again. That happens after another one
+        of its partition has failed. Meanwhile the caller can renew its other locks.
+        """
+        by_session: dict[ClientShareSession, dict[int, DueAcknowledgement]] = {}
+        for position, each in enumerate(due):
+            by_session.setdefault(each.message.session, {})[position] = each
+        results = await self._client.gather(
+            {session: session.acknowledge_due(own) for session, own in by_session.items()}
+        )
+        outcomes: Outcomes = {}
+        for session, result in results.items():
+            if isinstance(result, ClientError):
+                outcomes |= dict.fromkeys(by_session[session], result)
+            else:
+                outcomes |= result
+        return outcomes
 
     async def close(self) -> None:
         """Leave the group, which hands this member's partitions and acquired records to other
