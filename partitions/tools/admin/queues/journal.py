@@ -13,7 +13,8 @@ GROUP:PAGE.
 
 from __future__ import annotations
 
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from typing import Final, TypeVar
 
 from partitions import wire
@@ -33,6 +34,9 @@ from partitions.tools.errors import Denied, Failed
 R = TypeVar("R", bound=wire.Response)
 
 SESSION_MS: Final = 120_000
+REBALANCE_MS: Final = (100, 1_000, 30_000)
+"""The rebalance timeouts with which a replay tries to join its group. A short one cuts the wait
+for other members, of which there are none, but also drops a member whose SyncGroup takes longer."""
 _NAME: Final = "replay"
 _TAKEN_OVER: Final = (
     ErrorCode.FENCED_INSTANCE_ID,
@@ -131,16 +135,27 @@ class ReplayJournal:
         """Join the consumer group whose committed offsets record which dead letters were sent back.
         Every process that sends them uses the same static instance id, so this fences the commits
         of earlier ones."""
+        with self._explained():
+            for rebalance_ms in REBALANCE_MS:
+                try:
+                    await self._join(rebalance_ms)
+                    return
+                except ClientError as error:
+                    is_dropped = error.code is ErrorCode.UNKNOWN_MEMBER_ID
+                    if not is_dropped or rebalance_ms == REBALANCE_MS[-1]:
+                        raise
+
+    async def _join(self, rebalance_ms: int) -> None:
         joining = wire.join_group.JoinGroupRequest(
             group_id=self._group,
             session_timeout=SESSION_MS,
-            rebalance_timeout=100,  # Nobody else is waited for.
+            rebalance_timeout=rebalance_ms,
             member_id="",
             group_instance_id=_NAME,
             protocol_type=_NAME,
             protocols=[wire.join_group.JoinGroupRequestProtocol(name=_NAME, metadata=b"")],
         )
-        joined = await self._ask(self._group, joining, range(5, 10))
+        joined = await self._ask(self._group, joining, range(5, 10), rebalance_ms / 1000)
         self._member = offsets.CommittingMember(joined.member_id, joined.generation_id, _NAME)
         syncing = wire.sync_group.SyncGroupRequest(
             group_id=self._group,
@@ -180,7 +195,8 @@ class ReplayJournal:
         member = offsets.CommittingMember() if page else self._member
         request = offsets.commit_request(group, {partition: offset}, member)
         request.topics[0].partitions[0].committed_metadata = text
-        await self._ask(group, request, range(7, 10))
+        with self._explained():
+            await self._ask(group, request, range(7, 10))
 
     async def close(self) -> None:
         """Leave the consumer group whose committed offsets record which dead letters were sent
@@ -194,11 +210,18 @@ class ReplayJournal:
                 CoordinatorDestination(self._group), request, version=range(3, 6)
             )
 
-    async def _ask(self, group: str, request: wire.Request[R], versions: range) -> R:
+    async def _ask(
+        self, group: str, request: wire.Request[R], versions: range, held_s: float = 0
+    ) -> R:
+        to = CoordinatorDestination(group)
+        return await self._client.request(
+            to, request, version=versions, wait_s=5 + held_s, idempotent=True
+        )
+
+    @contextmanager
+    def _explained(self) -> Iterator[None]:
         try:
-            return await self._client.request(
-                CoordinatorDestination(group), request, version=versions, wait_s=5, idempotent=True
-            )
+            yield
         except ClientError as error:
             if error.code is ErrorCode.GROUP_AUTHORIZATION_FAILED:
                 raise _denied(self._topic) from None

@@ -126,6 +126,14 @@ def shop(quorate, quiet, monkeypatch):
     return Shop(quorate, monkeypatch)
 
 
+@pytest.mark.parametrize("round_trip_s", [0.3, 1.2])
+def test_the_journal_opens_from_afar(shop, round_trip_s):
+    shop.cluster.move_away(shop.client.network, round_trip_s)
+    opened = ReplayJournal(shop.client, DEAD)
+    shop.run(opened.open())
+    shop.run(opened.finish(TopicPartition(DEAD, 0), range(1, 2)))
+
+
 def dead_letter(topic, value, partition=b"0"):
     return Record(
         value=value, headers=(("__dlq.errors.topic", topic), ("__dlq.errors.partition", partition))
