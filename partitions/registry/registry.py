@@ -25,6 +25,8 @@ T = TypeVar("T")
 
 TIMEOUT_S: Final = 5.0
 """Each request from the registry to a broker times out after this many seconds."""
+ATTEMPTS_MIN: Final = 5
+"""A registration whose subject keeps changing is tried this often, however long that takes."""
 UNSUPPORTED_SETTINGS: Final = (
     "aliasForDeks",
     "defaultMetadata",
@@ -161,8 +163,9 @@ class RegistryInstance:
         blocking other writes to `_schemas`. If the subject changes meanwhile, the registration
         starts over, until a deadline.
         """
-        deadline_s = self._now_s() + writer.PATIENCE_S
-        while self._now_s() < deadline_s:
+        asked_s, attempts = self._now_s(), 0
+        while self._now_s() < asked_s + writer.PATIENCE_S or attempts < ATTEMPTS_MIN:
+            attempts += 1
             state, current = current or await self.before_change(), None
             draft = checks.with_latest_schema(state, subject, given)
             basis = Basis.of(state, subject, draft)
@@ -174,11 +177,13 @@ class RegistryInstance:
             _check_permitted(state, subject, basis, draft)
             turn = self._turns.setdefault(subject, self._host.lock())
             async with turn:
+                if self._now_s() > self.writer.deadline_s(asked_s):
+                    break
                 # A draft without text has copied the latest schema, which may have been superseded
                 # while this request waited for the lock.
                 if not given.text and Basis.of(self.reader.state, subject, draft) != basis:
                     continue
-                if done := await self._register(subject, draft, basis, deadline_s):
+                if done := await self._register(subject, draft, basis):
                     return done
         text = f"{NOT_CHANGED}. Others keep changing the subject {subject}; try again."
         raise RegistryRefusal(Code.TIMEOUT, text)
@@ -198,16 +203,13 @@ class RegistryInstance:
         return await self._host.blocking(work) if among else None
 
     async def _register(
-        self, subject: str, draft: SchemaDraft, searched: Basis, deadline_s: float
+        self, subject: str, draft: SchemaDraft, searched: Basis
     ) -> Registered | None:
         """Make one attempt to register a schema: check it, and write it as the subject's new
         version.
 
-        Return None if the subject changed between the checks and the write, or if `deadline_s` has
-        passed.
+        Return None if the subject changed between the checks and the write.
         """
-        if self._now_s() > deadline_s:
-            return None
         state = self.reader.state
         basis = Basis.of(state, subject, draft)
         if basis != searched:

@@ -13,7 +13,7 @@ For example, a writer has read up to offset 7, and picks the unused id 3:
 
 All instances share one transactional id. An instance that wants to write takes it over, which
 fences the previous owner and aborts its open transaction, even if that owner has crashed. A fenced
-instance backs off until it sees a change in the log, or for at most a second.
+instance backs off until it sees a change in the log, or for as long as a change may take.
 
 Only the log tells whether a change has taken effect. A change is acknowledged when this instance
 has read it back as committed, so every other instance can read it too.
@@ -22,6 +22,7 @@ has read it back as committed, so every other instance can read it too.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from math import inf
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from partitions import wire
@@ -44,8 +45,8 @@ from partitions.registry.state import RegistryState
 T = TypeVar("T")
 
 PATIENCE_S: Final = 15.0
-"""The registry stops retrying to write a change to `_schemas` once the request for it is this many
-seconds old."""
+"""The registry stops trying to write a change to `_schemas` after this many seconds. The wait
+behind earlier changes does not count while those keep ending in time."""
 RETRY: Final = RetryPolicy(2, 0.02, TRANSIENT | {ErrorCode.CONCURRENT_TRANSACTIONS})
 """The Kafka client that writes to `_schemas` retries its requests with this policy, after transient
 errors and CONCURRENT_TRANSACTIONS."""
@@ -54,6 +55,9 @@ _TURN_S: Final = 1.0
 """All registry instances share one transactional id, so one that starts to write fences the
 others. A fenced instance waits up to this many seconds for the other's change, before it takes
 the id back."""
+_TURN_TRIPS: Final = 8
+_TURN_MAX_S: Final = 5.0
+"""Far from the brokers, it waits for `_TURN_TRIPS` round trips instead, but at most this long."""
 _POLL_S: Final = 0.02
 _FENCED: Final = frozenset(
     [
@@ -106,6 +110,10 @@ class RegistryWriter:
         self._changes = 0
         """`reader.changes` when the producer epoch was last known to be valid. If the count has
         risen since, another registry instance has probably written, and so fenced this one."""
+        self._served_s = -inf
+        """When a change last ended before its deadline."""
+        self._round_trip_s = inf
+        """The shortest time that InitProducerId has taken."""
 
     async def prepare(self) -> None:
         """Find the transaction coordinator before the registry first writes to `_schemas`, or raise
@@ -122,14 +130,23 @@ class RegistryWriter:
         `decide` may be called several times, and its exceptions propagate. Raises RegistryRefusal
         if the change cannot be written in time.
         """
-        deadline_s = self._network.now_s() + PATIENCE_S
+        asked_s = self._network.now_s()
         async with self._lock:
-            change = await self._write(decide, deadline_s)
+            deadline_s = self.deadline_s(asked_s)
+            try:
+                change = await self._write(decide, deadline_s)
+            finally:
+                if self._network.now_s() < deadline_s:
+                    self._served_s = self._network.now_s()
         # Other instances answer lookups by id from a state that is up to RECENT_S old. Wait that
         # long, so that none serves a schema after its deletion was acknowledged.
         if change.deletes:
             await self._network.sleep(RECENT_S * 1.1)  # clocks may differ in speed
         return change.result
+
+    def deadline_s(self, asked_s: float) -> float:
+        """Return when to give up a change that has waited for others since `asked_s`."""
+        return max(asked_s, self._served_s) + PATIENCE_S
 
     async def repair(self) -> None:
         """Write tombstones for the records in `_schemas` that other registries have left, and that
@@ -178,7 +195,9 @@ class RegistryWriter:
         request = wire.init_producer_id.InitProducerIdRequest(
             transactional_id=self._name, transaction_timeout=_TRANSACTION_MS
         )
+        asked_s = self._network.now_s()
         response = await self._client.request(self._home, request, idempotent=True)
+        self._round_trip_s = min(self._round_trip_s, self._network.now_s() - asked_s)
         await self._reader.catch_up()
         self._producer = _Producer(response.producer_id, response.producer_epoch)
         self._changes = self._reader.changes
@@ -240,7 +259,7 @@ class RegistryWriter:
         `offset`, it has either applied the batch or skipped it as aborted.
         """
         reader, why = self._reader, "the transaction has not completed in time."
-        deadline_s = max(deadline_s, self._network.now_s() + _TURN_S)
+        deadline_s = max(deadline_s, self._network.now_s() + self._turn_s)
         is_decided = False
         while reader.position <= offset:
             if self._network.now_s() > deadline_s:
@@ -292,15 +311,19 @@ class RegistryWriter:
         else:
             raise self._refusal(Code.STORE_ERROR, explained(error)) from error
 
+    @property
+    def _turn_s(self) -> float:
+        return min(max(_TURN_S, _TURN_TRIPS * self._round_trip_s), _TURN_MAX_S)
+
     async def _wait_for_turn(self) -> None:
         """Wait until another registry instance has committed a change to `_schemas`, for at most
-        `_TURN_S` seconds.
+        `_turn_s` seconds.
 
         All instances share one transactional id, so without this wait two of them could fence each
         other forever.
         """
         reader, seen = self._reader, self._reader.changes
-        until_s = self._network.now_s() + _TURN_S
+        until_s = self._network.now_s() + self._turn_s
         while reader.changes == seen and self._network.now_s() < until_s:
             await self._network.sleep(_POLL_S)
             try:

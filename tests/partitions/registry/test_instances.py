@@ -272,6 +272,16 @@ def test_busy_instances_take_turns() -> None:
     assert cluster.run(ids()) == list(range(1, 61))
 
 
+@pytest.mark.parametrize(("instances", "subjects"), [(1, 12), (1, 1), (2, 12)])
+def test_concurrent_registrations_succeed_from_afar(instances: int, subjects: int) -> None:
+    cluster = started()
+    far = [Instance(cluster) for _ in range(instances)]
+    for instance in far:
+        cluster.move_away(instance, 0.3)
+    works = [far[n % instances].register(f"s{n % subjects}", n) for n in range(12)]
+    assert sorted(cluster.run(cluster.network().gather(works))) == list(range(1, 13))
+
+
 def test_without_a_majority_ids_are_read_and_writes_fail_with_a_sentence() -> None:
     cluster = started()
     one = Instance(cluster)
