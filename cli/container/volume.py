@@ -8,6 +8,7 @@ import secrets
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Final
 
 from cli.container.settings import DATA, Container
 from metadata.cluster.records import ScramCredentialSet
@@ -16,13 +17,11 @@ from partitions.tools.errors import PreconditionFailed
 from partitions.tools.provisioning.first_users import first_users
 from partitions.tools.provisioning.formatting import format_directory
 from raftlog.disk.fs import OsFileSystem
-from raftlog.disk.properties import (
-    FILE_NAME,
-    Properties,
-    read_properties,
-    verify_properties,
-    was_used,
-)
+from raftlog.disk.properties import FILE_NAME, Properties, read_properties, verify_properties
+
+_OF_A_BROKER: Final = ("wal", "peers")
+"""Every data directory on which a broker has run has these entries. Unlike `storage format`, a
+container formats unasked, so it does not even accept an empty `wal`."""
 
 
 def formatted(container: Container) -> Properties | None:
@@ -38,7 +37,9 @@ def formatted(container: Container) -> Properties | None:
             f"log.dirs {data}: {error.strerror}. Mount a volume there that user {os.getuid()} may "
             f"write to; the image's own is {DATA}"
         ) from error
-    if _is_empty(data):
+    # A used directory without its properties file is damaged, not empty, and is never formatted.
+    used = any((data / name).exists() for name in _OF_A_BROKER)
+    if not used and not (data / FILE_NAME).exists():
         return None
     if (data / "bootstrap.checkpoint").exists() or (
         data / "replication-offset-checkpoint"
@@ -75,17 +76,10 @@ def format_workers(container: Container, first: Properties) -> None:
     for the cluster of the first broker, whose meta.properties are `first`."""
     for number in range(1, container.settings.integer("broker.workers")):
         data = Path(workers.directory(str(container.data), number))
-        if _is_empty(data):
+        if not any((data / name).exists() for name in (FILE_NAME, *_OF_A_BROKER)):
             own = workers.node_id(first.node_id, number), secrets.token_bytes(16)
             wanted = Properties(first.cluster_id, *own, first.voters, first.recovery)
             format_directory(data, wanted, ignore_formatted=False)
-
-
-def _is_empty(data: Path) -> bool:
-    """A used directory without its properties file is damaged, not empty."""
-    if not data.is_dir():
-        return True
-    return not (data / FILE_NAME).exists() and not was_used(OsFileSystem(data))
 
 
 @contextmanager

@@ -75,11 +75,11 @@ _FORMATTING_KEYS: Final = ("formatting",)
 _ALL_KEYS: Final = (*_KEYS, *_RECOVERY_KEYS, *_FORMATTING_KEYS)
 _RECOVERY: Final = re.compile(r"([1-9][0-9]{0,8})\.[0-9a-f]{16}")
 _LOST_FILE: Final = (
-    f"the directory has been in use, but its {FILE_NAME} is gone. To keep the data, restore that "
-    "file from a copy. A cluster's only broker can also recreate it: format an empty directory "
-    f"with the same cluster, node and directory ids, and copy its {FILE_NAME} here. To do without "
-    "the data, format an empty directory, with `--directory-id new` if the cluster lives on. "
-    f"{KEEP_OLD_DATA}"
+    f"there is no {FILE_NAME}, but the directory has been in use. To keep the data, restore that "
+    "file from a copy. A cluster's only broker can also recreate it: run `quorate storage format` "
+    "on an empty directory with the same cluster, node and directory ids, and copy its "
+    f"{FILE_NAME} here. To do without the data, format an empty directory, with `--directory-id "
+    f"new` if the cluster lives on. {KEEP_OLD_DATA}"
 )
 
 
