@@ -31,6 +31,7 @@ from jepsen.histories import files
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
 from jepsen.links.kinds import open_links
 from jepsen.links.links import Links
+from jepsen.links.proxies import Proxies
 from jepsen.live.adapter_calls import AdapterCalls, start_limit_s
 from jepsen.live.runner import LivePlan, LiveRun, Watch, has_network
 from jepsen.options import configured, recorded
@@ -221,6 +222,7 @@ def make(options: RunOptions, directory: Path, watch: Watch) -> Verdict:
     try:
         with explained(users, directory), _links(options) as links:
             options = options._replace(links=links.kind)
+            _warn_of_udp(SYSTEMS[options.system], links)
             observed = _run(options, directory, links, watch, unhealed)
     except BaseException as error:
         reason = str(error) or type(error).__name__
@@ -261,6 +263,12 @@ def _links(options: RunOptions) -> AbstractContextManager[Links]:
     if len(options.ssh.logins) != options.nodes:
         raise Unsuitable(f"{options.system} needs {options.nodes} machines, one for each node")
     return open_machines(options.ssh, wanted)
+
+
+def _warn_of_udp(adapter: type[System], links: Links) -> None:
+    """Warn before the system starts, which it may fail to do. Our own systems use only TCP."""
+    if isinstance(links, Proxies) and not adapter.__module__.startswith("jepsen.systems."):
+        log.warning("the proxies carry no UDP: if the nodes need it, use --links namespaces")
 
 
 def _refusal(adapter: type[System], fault: str) -> str:

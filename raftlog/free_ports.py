@@ -18,7 +18,8 @@ _reserved: deque[int] = deque()
 
 
 def pick(count: int) -> list[int]:
-    """Pick free ports that no outgoing connection and no other `pick` can take.
+    """Pick ports that are free for TCP and UDP, and that no outgoing connection and no other `pick`
+    can take.
 
     They are outside the kernel's ephemeral range. Otherwise an outgoing connection could take the
     port of a broker that is down, and the broker could not restart.
@@ -26,7 +27,7 @@ def pick(count: int) -> list[int]:
     highest = max(system.lowest_ephemeral_port(), LOWEST_PICKED + 1000) - 1
     picked: list[int] = []
     for _ in range(ATTEMPTS_MAX):
-        port = random.randint(LOWEST_PICKED, highest)
+        port = random.randrange(LOWEST_PICKED, highest, 2)
         if _reserve(port):
             picked.append(port)
             if len(picked) == count:
@@ -39,12 +40,16 @@ def pick(count: int) -> list[int]:
 def _reserve(port: int) -> bool:
     """Reserve a port against other clusters that start at the same time (pytest-xdist).
 
-    The reservation is the UDP port of that number, which leaves the TCP port to the broker.
+    Only even ports are picked, and the reservation is the next UDP port. That leaves both sides of
+    the port itself to its user: Consul, for example, gossips over TCP and UDP with one number.
     """
-    with socket.socket(type=socket.SOCK_DGRAM) as reservation, socket.socket() as probe:
+    with socket.socket(type=socket.SOCK_DGRAM) as reservation:
         try:
-            reservation.bind(("127.0.0.1", port))
-            probe.bind(("127.0.0.1", port))
+            # First, so that no probe occupies a port that somebody else is about to bind.
+            reservation.bind(("127.0.0.1", port + 1))
+            for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
+                with socket.socket(type=kind) as probe:
+                    probe.bind(("127.0.0.1", port))
         except OSError:
             return False
         _reserved.append(reservation.detach())

@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from typing import Final, NamedTuple
 
+from jepsen.clients.client import Unsuitable
 from jepsen.links import namespaces, proxies
 from jepsen.links.links import Effect, Links
 
@@ -35,7 +36,8 @@ def open_links(kind: str | None, nodes: int, effects: Collection[Effect] = ()) -
     `namespaces` or `proxies`; None selects the one that supports most of the network faults
     `effects`.
 
-    If this machine supports neither, yield a plain network that cannot have faults, and says why.
+    Raise Unsuitable if this machine does not support `kind`. If it supports neither, and none is
+    named, yield a plain network that cannot have faults, and says why.
     """
     reasons = {name: KINDS[name].missing() for name in (KINDS if kind is None else [kind])}
     able = [name for name, reason in reasons.items() if reason is None]
@@ -43,5 +45,10 @@ def open_links(kind: str | None, nodes: int, effects: Collection[Effect] = ()) -
         best = min(able, key=lambda name: len(KINDS[name].lacks().keys() & effects))
         with KINDS[best].between(nodes) as links:
             yield links
+    elif kind is not None:
+        raise Unsuitable(
+            f"the faults need --links {kind}, which cannot be set up: {reasons[kind]}. Without "
+            "--links, the run takes what this machine has"
+        )
     else:
         yield Links("; ".join(f"{name}: {reason}" for name, reason in reasons.items()))

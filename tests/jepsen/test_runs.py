@@ -103,6 +103,22 @@ def test_a_run_says_which_links_it_had(tmp_path: Path, monkeypatch: pytest.Monke
     assert runs.read_results(directory)["links"] == "proxies"
 
 
+def test_links_that_cannot_be_set_up_are_refused_only_if_a_fault_needs_them(tmp_path, monkeypatch):
+    lacking = KINDS["namespaces"]._replace(missing=lambda: "no root")
+    monkeypatch.setitem(KINDS, "namespaces", lacking)
+    asked = OPTIONS._replace(links="namespaces")
+    assert runs.make(asked, runs.new_directory(tmp_path, asked), lambda _: None).figures
+    asked = asked._replace(plan=replace(OPTIONS.plan, faults=["kill", "partition"]))
+    with pytest.raises(Unsuitable, match="--links namespaces, which cannot be set up: no root"):
+        runs.make(asked, runs.new_directory(tmp_path, asked), lambda _: None)
+
+
+def test_a_run_says_that_proxies_carry_no_udp(tmp_path, caplog) -> None:
+    asked = OPTIONS._replace(links="proxies", plan=replace(OPTIONS.plan, faults=["loss"]))
+    runs.make(asked, runs.new_directory(tmp_path, asked), lambda _: None)
+    assert "the proxies carry no UDP" in caplog.text
+
+
 def test_the_latest_run_is_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     store = Path("store")

@@ -53,7 +53,6 @@ kdc_tcp_listen = 127.0.0.1:{port}
   acl_file = {root}/acl
 }}
 """
-"""Only TCP: the UDP port of that number is the reservation of `free_ports`."""
 
 
 def _run(program: str, *arguments: str) -> None:

@@ -9,15 +9,13 @@ from jepsen.links import kinds
 from jepsen.links.links import Effect, Links
 
 
-@pytest.mark.parametrize("kind", [None, "namespaces"])
-def test_without_any_links_they_say_why(kind: str | None, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_any_links_they_say_why(monkeypatch: pytest.MonkeyPatch) -> None:
     for name, each in kinds.KINDS.items():
         monkeypatch.setitem(kinds.KINDS, name, each._replace(missing=lambda: "it is Tuesday"))
-    with kinds.open_links(kind, 3) as links:
+    with kinds.open_links(None, 3) as links:
         assert type(links) is Links
         reasons = set(links.lacks().values())
-    names = kinds.KINDS if kind is None else [kind]
-    assert reasons == {"; ".join(f"{name}: it is Tuesday" for name in names)}
+    assert reasons == {"; ".join(f"{name}: it is Tuesday" for name in kinds.KINDS)}
 
 
 @pytest.mark.parametrize(
