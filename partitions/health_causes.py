@@ -5,9 +5,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import Enum
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from metadata.input.partition_names import HIDDEN, not_described, shortened, some_of
+
+if TYPE_CHECKING:
+    from metadata.cluster.image import MetadataImage
 
 
 class HealthCause(Enum):
@@ -76,6 +79,9 @@ OF_LAYOUT = frozenset(
 )
 """Any user with DESCRIBE permission on the cluster may read the health warnings with these causes,
 because they reveal only what that permission shows anyway."""
+MISSING_LISTENER = "missing_listener"
+"""The cause with which DescribeHealth reports `missing_listener`. It is no `HealthCause`, and so
+raises no alert: only the clients of that listener are affected, and it may be meant so."""
 
 
 class HealthWarning(NamedTuple):
@@ -135,3 +141,14 @@ def two_replicas_text(topics: Iterable[str], allows: Callable[[str], bool] = lam
         f"two replicas tolerate no failure, because a write needs both: {names}; "
         "`quorate topic reassign TOPIC --replication-factor 3` adds a third"
     )
+
+
+def missing_listener(image: MetadataImage, listener: str) -> Iterator[str]:
+    """Name each live broker that lacks `listener`. To that listener's clients, it looks down."""
+    for broker in image.unfenced():
+        names = [each.name for each in broker.registration.listeners]
+        if names and listener not in names:
+            yield (
+                f"broker {broker.node} has no listener {listener}, only {', '.join(names)}, so "
+                f"clients of {listener} cannot use it; give listeners the same names on all brokers"
+            )

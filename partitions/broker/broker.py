@@ -50,7 +50,7 @@ from partitions.broker.store import BrokerStore
 from partitions.broker.watchdog import Watchdog
 from partitions.delays.index import Indexes
 from partitions.delays.replicas import DelayPartitions
-from partitions.health_causes import HealthWarning
+from partitions.health_causes import HealthWarning, missing_listener
 from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.ops import outages
 from partitions.ops.clocks import ClockWatch
@@ -571,6 +571,14 @@ class Broker:
             *of_delay_topics(delays.problems),
             *of_delay_topic_contents(delays.keeping, delays.lacking_partitions),
         ]
+
+    def setup_problems(self) -> list[str]:
+        """Return the addresses, listeners and clocks of the brokers that do not fit together."""
+        image = self.metadata.image
+        problems = [each.text for each in (*outages.of_listeners(image), *self._clocks.warnings())]
+        for listener in self._settings.listeners:
+            problems += missing_listener(image, listener.name)
+        return problems
 
     def _lacking_redundancy(self) -> list[HealthWarning]:
         if not self.control.is_controller():

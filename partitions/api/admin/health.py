@@ -12,7 +12,15 @@ from partitions.api.admin.hidden_topics import TopicFilter
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import RequestContext
 from partitions.errors import ErrorCode
-from partitions.health_causes import DEGRADATIONS, OF_LAYOUT, OUTAGES, HealthCause, told
+from partitions.health_causes import (
+    DEGRADATIONS,
+    MISSING_LISTENER,
+    OF_LAYOUT,
+    OUTAGES,
+    HealthCause,
+    missing_listener,
+    told,
+)
 from partitions.security import CLUSTER, Operation
 from partitions.wire import describe_health as schema
 from partitions.wire import end_drain_wait
@@ -39,6 +47,9 @@ def describe(
     health = _health(services, shown)
     if not sees_details:
         _remove_details(health)
+    lacking = missing_listener(services.image(), context.listener)
+    findings = [schema.HealthFinding(cause=MISSING_LISTENER, message=text) for text in lacking]
+    health.warnings = [*health.warnings, *findings]
     if context.api_version >= 1:
         hidden = _hidden_topics(services, shown)
         health.hidden_topics = len(hidden)

@@ -10,7 +10,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from metadata.cluster.feature_levels import STORE_MEMBERS
 from partitions import wire
@@ -25,7 +25,7 @@ from partitions.client import (
 )
 from partitions.client.errors import unless_lacking
 from partitions.errors import ErrorCode
-from partitions.health_causes import HealthCause
+from partitions.health_causes import MISSING_LISTENER, HealthCause
 from partitions.tools.admin import connecting, quorum, redundancy, store
 from partitions.tools.admin.cluster_description import Levels, brokers, levels, metadata
 from partitions.tools.admin.redundancy import LaggingGroup
@@ -37,6 +37,8 @@ ASK_S = 3.0
 """Each broker gets this many seconds to respond, at the default `--timeout`."""
 PROBE_S = 1.0
 """A broker that no other one lists gets less time, since it is probably down."""
+HEARD_MS = 1000
+"""A broker certainly runs if the controller has heard from it within this time."""
 ROUNDS_MAX = 3
 """Brokers are discovered in at most this many rounds of queries. The first goes to the bootstrap
 addresses, and each later one to the new brokers that the previous responses list."""
@@ -102,6 +104,11 @@ class BrokerView:
     """The brokers that nobody lists, but that run and report broken links, with those warnings."""
     closing: frozenset[int] = frozenset()
     """The brokers that nobody lists, and that close connections at once."""
+    heard: frozenset[int] = frozenset()
+    """The controller, and the brokers that it has just heard from."""
+    missing_listeners: tuple[str, ...] = ()
+    """Each sentence names a live broker that is not listed, because it lacks the listener through
+    which this broker was asked."""
 
 
 Found = Mapping[Address, BrokerView | ClientError]
@@ -215,14 +222,14 @@ async def view_of(client: Client, address: Address) -> BrokerView:
             lagging = await redundancy.lagging(client, address)
     except ClientError as error:
         _raise_if_silent(error)
-    controller, voters, is_denied = await _quorum(client, address, answer.controller_id)
-    voters = voters or _voters(own.get(VOTERS, ""))
+    seen = await _quorum(client, address, answer.controller_id)
+    voters = seen.voters or _voters(own.get(VOTERS, ""))
     if own and DRAINING not in own and known_levels is None:
         # Apache Kafka's voters need not be brokers, so none is missed.
         voters = tuple([node for node in voters or () if node in listed]) or None
     view = BrokerView(
         answer.cluster_id,
-        controller,
+        seen.controller,
         listed,
         tuple(answer.topics),
         voters,
@@ -231,7 +238,8 @@ async def view_of(client: Client, address: Address) -> BrokerView:
         own_store,
         lagging=lagging,
         racks=racks,
-        is_denied=is_denied,
+        is_denied=seen.is_denied,
+        heard=seen.heard,
     )
     return await _with_findings(client, address, view)
 
@@ -265,7 +273,8 @@ async def _with_findings(client: Client, address: Address, view: BrokerView) -> 
         outages=tuple([each.message for each in found.outages]),
         degradations=tuple([each.message for each in found.degradations]),
         faults=tuple([each.message for each in found.faults]),
-        warnings=tuple([each.message for each in found.warnings]),
+        warnings=tuple([w.message for w in found.warnings if w.cause != MISSING_LISTENER]),
+        missing_listeners=tuple([w.message for w in found.warnings if w.cause == MISSING_LISTENER]),
         hidden_topics=found.hidden_topics,
         hidden=tuple(map(_as_in_metadata, found.hidden_partitions)),
     )
@@ -291,10 +300,17 @@ def _raise_if_silent(error: ClientError) -> None:
         raise error
 
 
-async def _quorum(
-    client: Client, address: Address, named: int
-) -> tuple[int | None, tuple[int, ...] | None, bool]:
-    """Return the metadata quorum's leader, its voters, and whether the user was denied access.
+class _Quorum(NamedTuple):
+    """The fields of `BrokerView` that come from DescribeQuorum."""
+
+    controller: int | None
+    voters: tuple[int, ...] | None = None
+    heard: frozenset[int] = frozenset()
+    is_denied: bool = False
+
+
+async def _quorum(client: Client, address: Address, named: int) -> _Quorum:
+    """Describe the metadata quorum through one broker.
 
     The controller in a Metadata response (`named`) may be any broker that forwards requests, so it
     is used only if the broker does not support DescribeQuorum. Without a controller, DescribeQuorum
@@ -305,8 +321,10 @@ async def _quorum(
     except ClientError as error:
         is_named = error.code is ErrorCode.UNSUPPORTED_VERSION and named >= 0
         is_denied = error.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED
-        return named if is_named else None, None, is_denied
-    return found["leader"], tuple(sorted(quorum.voters(found))), False
+        return _Quorum(named if is_named else None, is_denied=is_denied)
+    ages_ms = {each["id"]: each["heard_ms_ago"] for each in found["members"]}
+    heard = [node for node, age_ms in ages_ms.items() if age_ms is not None and age_ms <= HEARD_MS]
+    return _Quorum(found["leader"], tuple(sorted(quorum.voters(found))), frozenset(heard))
 
 
 async def own_settings(

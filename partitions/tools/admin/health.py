@@ -9,7 +9,7 @@ from metadata.cluster.feature_levels import STORE_MEMBERS
 from metadata.cluster.racks import has_majority_in_one_rack
 from metadata.input.partition_names import HIDDEN, in_order, some_of
 from partitions import wire
-from partitions.client import ClientError
+from partitions.client import ClientError, FailureStage
 from partitions.client.cluster import QUORUM_TOPIC, STORE_TOPIC
 from partitions.client.errors import WHY_CLOSED_AT_ONCE
 from partitions.tools.admin import store
@@ -118,6 +118,9 @@ def summarize(found: Found) -> ClusterStatus:
     closes = f"down, but its port is open; {WHY_CLOSED_AT_ONCE}"
     why = {node: closes for view in _all(found) for node in view.closing}
     why |= dict.fromkeys(cut_off, "running, but cut off from the other brokers")
+    unlisted = _without_listener(found, gone)
+    why |= dict.fromkeys(unlisted, "down, or running without this listener")
+    lacking = [text for view in _all(found) for text in view.missing_listeners] if unlisted else []
     rows += [_absent(node, partitions, why.get(node)) for node in gone]
     rows += [_unknown(address) for address in _nobodys(found, brokers, gone)]
     leaderless = _leaderless(main, rows, partitions)
@@ -135,6 +138,7 @@ def summarize(found: Found) -> ClusterStatus:
     unchecked = _unchecked(main, views)
     reasons = [
         *_quorum_lost(main, views, rows, voters),
+        *dict.fromkeys(lacking),
         *(f"{_name(row)}: {row['reason']}" for row in rows if row["reason"]),
         *_wrongly_advertised(found, brokers),
         *_disagreements(views),
@@ -352,7 +356,7 @@ def _row(
 ) -> BrokerStatus:
     answer = found.get(address)
     view = answer if isinstance(answer, BrokerView) else None
-    reason = f"down or unreachable, {told(answer)}" if isinstance(answer, ClientError) else None
+    reason = _why_silent(node, answer, found) if isinstance(answer, ClientError) else None
     return {
         "id": node,
         "address": str(address),
@@ -364,6 +368,28 @@ def _row(
         "leads": sum(p.leader_id == node for _, p in partitions),
         "replicas": sum(node in p.replica_nodes for _, p in partitions),
     }
+
+
+def _why_silent(node: int, error: ClientError, found: Found) -> str:
+    """Explain why a listed broker has not responded. A dead one stays listed for a while."""
+    views = _all(found)
+    is_heard = any(node in view.heard for view in views)
+    is_missed = any(node in group.behind for view in views for group in view.lagging or ())
+    if error.failure is FailureStage.UNREACHABLE and is_heard and not is_missed:
+        return (
+            f"running, but unreachable, {told(error)}; the other brokers hear it, so check the "
+            "firewall and its advertised.listeners"
+        )
+    return f"down or unreachable, {told(error)}"
+
+
+def _without_listener(found: Found, gone: list[int]) -> list[int]:
+    """Return those of `gone` that may be the live brokers which lack the listener in use. The
+    others are registered with that listener."""
+    views = _all(found)
+    if not any(view.missing_listeners for view in views):
+        return []
+    return [node for node in gone if not any(node in view.registered for view in views)]
 
 
 def _gone(

@@ -72,6 +72,25 @@ def test_a_dead_broker_that_is_still_listed_is_seen_to_be_dead() -> None:
     assert [row["reachable"] for row in found["brokers"]] == [True, True, False]
 
 
+def test_a_broker_that_the_others_hear_is_not_called_down() -> None:
+    hears = replace(WELL, heard=frozenset(AT))
+    reason = summarize(asked(hears, hears, REFUSED))["reasons"][0]
+    assert "the other brokers hear it, so check the firewall and its advertised.listeners" in reason
+    just_died = replace(hears, lagging=(LaggingGroup("__cluster_metadata", 0, (3,)),))
+    for answers in ((hears, just_died, REFUSED), (hears, hears, SLOW)):
+        assert "down or unreachable" in summarize(asked(*answers))["reasons"][0]
+
+
+def test_a_missing_listener_explains_an_absent_broker_and_is_no_problem_by_itself() -> None:
+    said = ("broker 3 has no listener PLAINTEXT, only INTERNAL",)
+    two = {node: AT[node] for node in (1, 2)}
+    view = replace(WELL, brokers=two, registered=two, missing_listeners=said)
+    reasons = summarize({AT[1]: view, AT[2]: view})["reasons"]
+    assert reasons[:2] == [*said, "broker 3: down, or running without this listener"]
+    unaffected = replace(WELL, missing_listeners=("broker 4 has no listener PLAINTEXT",))
+    assert summarize(asked(unaffected, WELL, WELL)) == summarize(asked(WELL, WELL, WELL))
+
+
 def test_its_replicas_are_missed_as_soon_as_their_leaders_miss_them() -> None:
     leader = replace(
         WELL, lagging=(LaggingGroup("t", 0, (3,)), LaggingGroup("__cluster_metadata", 0, (3,)))

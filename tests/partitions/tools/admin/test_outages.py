@@ -146,6 +146,20 @@ def test_brokers_find_a_shared_address_on_any_listener(simulated, host, count):
     assert len(list(of_listeners(replace(image, brokers=brokers)))) == count
 
 
+def test_a_broker_with_another_name_for_its_listener_is_named(quorate, simulated, monkeypatch):
+    first = simulated.brokers[1]
+    assert first.broker.setup_problems() == []
+    simulated.brokers[3].crash()
+    monkeypatch.setattr("partitions.testing.broker.LISTENER", "INSIDE")
+    simulated.brokers[3].start()
+    monkeypatch.setattr("partitions.testing.broker.LISTENER", "PLAINTEXT")
+    wait(simulated, 15 * US)
+    (problem,) = first.broker.setup_problems()
+    assert problem.startswith("broker 3 has no listener PLAINTEXT, only INSIDE")
+    assert problem in health(quorate)[1]
+    assert first.broker.warnings() == []  # They would raise an alert.
+
+
 @pytest.mark.parametrize("node", [1, 2, 3])
 def test_an_election_is_no_outage_and_a_lost_majority_is(quorate, simulated, node):
     simulated.run(simulated.client().create_topic("t", 3, 3))
