@@ -50,3 +50,19 @@ def load(
         )
     except Misconfigured as error:
         raise SettingsRefused(str(error)) from error
+
+
+def certificate_warnings(settings: BrokerSettings) -> list[str]:
+    """Open the certificates as a starting broker does, and return what is wrong with them.
+
+    A file that cannot be read only gets a warning, because it may be mounted later.
+    """
+    if not any("ssl." in name for name in settings.static):
+        return []  # This spares importing the broker.
+    from partitions.server.host.tls import BrokerTls
+    from raftlog.errors import Misconfigured
+
+    try:
+        return BrokerTls(settings).warnings()
+    except Misconfigured as error:
+        return [f"a broker would not start on this machine: {error}"]

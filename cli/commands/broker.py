@@ -127,10 +127,13 @@ def start(
         write_on_request()
         settings = load(config, overrides, workers)
         from partitions.server.host import run_broker
+        from partitions.tools.provisioning.lint import setup_warnings
         from raftlog.errors import CorruptLog, DiskFailed, Misconfigured
         from raftlog.logs import get_logger
 
-        for warning in settings.warnings:
+        # A supervisor has checked its workers' settings, or has written them, as `dev` does.
+        mistakes = [] if stop_with_stdin else setup_warnings(settings)
+        for warning in (*settings.warnings, *mistakes):
             get_logger().warning(warning)
         gc.freeze()
     finally:

@@ -289,7 +289,9 @@ def alter_and_report(
 def lint(files: tuple[Path, ...], environment: bool, output: str) -> None:
     """Check settings files as `broker start` does. Exits with 1 if one has problems.
 
-    A file is TOML, or Kafka's server.properties.
+    A file is TOML, or Kafka's server.properties. Likely mistakes get a warning, which does not
+    change the exit code: addresses that contradict the voters, certificates that would be refused,
+    or data in memory. Run it on the broker's machine, whose names and files it looks at.
     """
     rows = [{"file": str(file), **_lint(file, environment)} for file in files]
     if output == "json":
@@ -306,11 +308,12 @@ def _lint(file: Path, environment: bool) -> dict[str, Any]:
     """Check one settings file, and return its number of settings, its problems and its warnings."""
     from socket import getfqdn
 
-    from cli.broker_settings import may_stay_open
+    from cli.broker_settings import certificate_warnings, may_stay_open
     from cli.variables import COMMAND_LINE_VARIABLES
     from metadata.input.settings_files import read_settings
     from metadata.settings.environment import kafka_variables
     from metadata.settings.loading import InvalidSettings, load_settings
+    from partitions.tools.provisioning.lint import setup_warnings
 
     try:
         settings = load_settings(
@@ -323,12 +326,19 @@ def _lint(file: Path, environment: bool) -> dict[str, Any]:
         )
     except InvalidSettings as error:
         return {"settings": 0, "problems": list(error.problems), "warnings": []}
-    return {"settings": settings.count_in_file, "problems": [], "warnings": [*settings.warnings]}
+    warnings = [*settings.warnings, *setup_warnings(settings), *certificate_warnings(settings)]
+    return {"settings": settings.count_in_file, "problems": [], "warnings": warnings}
 
 
 def _tell(row: dict[str, Any]) -> None:
-    file = row["file"]
-    echo(f"{file}:" if row["problems"] else f"{file}: {row['settings']} settings, nothing wrong")
+    file, count = row["file"], len(row["warnings"])
+    if row["problems"]:
+        echo(f"{file}:")
+    elif count:
+        warnings = "1 warning" if count == 1 else f"{count} warnings"
+        echo(f"{file}: {row['settings']} settings, no errors, {warnings}")
+    else:
+        echo(f"{file}: {row['settings']} settings, nothing wrong")
     for problem in row["problems"]:
         echo(f"- {printable(problem.removeprefix(f'{file}: ').removeprefix(f'{file}, '))}")
     for warning in row["warnings"]:

@@ -8,15 +8,16 @@ from typing import Any
 
 import click
 
-from cli.broker_settings import load
+from cli.broker_settings import certificate_warnings, load
 from cli.commands.broker import workers_option
 from cli.input.former_spellings import also_spelled, former_name
 from cli.input.passwords import read_password
 from cli.input.paths import InputFile, UserPath
 from cli.offline.workers import note_skipped_workers
 from cli.shared_options import output_option
-from cli.terminal.output import echo, emit_record, emit_rows
+from cli.terminal.output import echo, emit_record, emit_rows, note
 from metadata.cluster.records import ScramCredentialSet
+from metadata.settings.addresses import VoterAddress
 from metadata.settings.loading import BrokerSettings
 from metadata.settings.workers import directory as worker_directory
 from metadata.settings.workers import id_problems
@@ -28,6 +29,7 @@ from partitions.tools.provisioning.formatting import (
     format_directory,
     parse_voters,
 )
+from partitions.tools.provisioning.lint import memory_warnings, setup_warnings
 from raftlog.disk.properties import FILE_NAME, Properties, Voter
 
 VOTER_FORM = "node@host:port:directory"
@@ -137,6 +139,9 @@ def format_(
     This writes meta.properties, with the directory's identity and the initial voters. With several
     workers, it formats the directories of all of them. Only the first worker can be an initial
     voter.
+
+    It prints the warnings of `quorate config lint`. It refuses a directory that has been in use,
+    even if its meta.properties is gone.
     """
     if config is None and (data is None or node_id is None):
         raise Invalid("give --config, or both --data-dir and --node-id")
@@ -145,8 +150,8 @@ def format_(
             "--standalone needs --config, and cannot be combined with --voter or --directory-id"
         )
     voters, joins = parse_voters(",".join(voter_texts)) if voter_texts else (), False
-    if config is not None:
-        settings = load(config, (), workers)
+    settings = None if config is None else load(config, (), workers)
+    if settings is not None:
         workers = settings.integer("broker.workers")
         data = data or Path(settings.text("log.dirs"))
         node_id = settings.integer("node.id") if node_id is None else node_id
@@ -162,6 +167,8 @@ def format_(
     assert node_id is not None
     if problems := list(id_problems(workers or 1, node_id, [voter.node_id for voter in voters])):
         raise Invalid(problems[0])
+    for warning in _warnings(settings, data, node_id, voters):
+        note(f"quorate: warning: {warning}")
     users = _first_users(scram_texts, cluster_id, node_id, voters)
     first = Properties(cluster_id, node_id, b"", voters, recovery)
     made = _format_all(data, first, directory_id, workers or 1, users, ignore_formatted)
@@ -178,6 +185,19 @@ def describe(data: Path, output: str) -> None:
     """Show a directory's meta.properties."""
     emit_record(output, describe_directory(data))
     note_skipped_workers(data)
+
+
+def _warnings(
+    settings: BrokerSettings | None, data: Path, node: int, voters: tuple[Voter, ...]
+) -> list[str]:
+    if settings is None:
+        return memory_warnings(data)
+    addresses = [VoterAddress(v.node_id, v.host, v.port, v.directory_id) for v in voters]
+    return [
+        *settings.warnings,
+        *setup_warnings(settings, node=node, voters=addresses, data=data),
+        *certificate_warnings(settings),
+    ]
 
 
 def _format_all(

@@ -36,8 +36,9 @@ Every setting of Apache Kafka 4.4 is known, except those for Kafka's own tests. 
 without effect](#accepted-without-effect). Others would promise a protection that is not
 implemented, and [only their defaults are accepted](#not-available).
 
-`quorate config lint FILE` checks a file without a broker, and warns of values that do less here
-than in Kafka. Topics and dynamic settings can have such values from feature level 8 on.
+`quorate config lint FILE` checks a file without a broker. It warns of
+[likely mistakes](../operate/troubleshooting.md#warnings-about-the-settings), and of values that do
+less here than in Kafka. Topics and dynamic settings can have such values from feature level 8 on.
 
 Names and defaults are Kafka's unless a note says otherwise. *Dynamic* settings can change while
 brokers run, for one broker or for all, by `quorate config set` or any Kafka client

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import socket
-from errno import ECONNREFUSED, EINPROGRESS, ETIMEDOUT
+from errno import ECONNREFUSED, EHOSTUNREACH, EINPROGRESS, ENETUNREACH, ETIMEDOUT
 from typing import Any
 
 import trio
@@ -25,6 +25,12 @@ RESOLVE_MAX_S = 120.0
 """A DNS lookup is abandoned after this time, in case the resolver hangs. glibc gives up long
 before."""
 PATIENCE_MAX = 4
+_LIKELY_CAUSES = {
+    ECONNREFUSED: "is that node stopped, or listening on another address?",
+    ETIMEDOUT: "is a firewall in the way, or that machine down?",
+    EHOSTUNREACH: "is a firewall in the way, or that machine down?",
+    ENETUNREACH: "is the address right, and this machine's network up?",
+}
 
 Found = list[tuple[Any, ...]]
 """The addresses of a host, as getaddrinfo returns them."""
@@ -90,7 +96,7 @@ class Connector:
         self.refused: set[tuple[str, int]] = set()
         """The hosts and ports that refused the latest attempt to connect (ECONNREFUSED)."""
         self.errors: dict[tuple[str, int], str] = {}
-        """The system's message for the latest failed attempt, by host and port."""
+        """Why the latest failed attempt has failed, by host and port."""
 
     def look_up(self, host: str, port: int) -> trio.Event:
         """Start the DNS lookup for the next `connect` unless one is pending, and return an event
@@ -125,7 +131,7 @@ class Connector:
                 sock = await _first_connection(found, patience)
             except OSError as error:  # also if there is no descriptor for the socket
                 refusals.append(error.errno == ECONNREFUSED)
-                self.errors[host, port] = os.strerror(error.errno) if error.errno else str(error)
+                self.errors[host, port] = _explain(error)
             else:
                 self.refused.discard((host, port))
                 return sock
@@ -142,6 +148,13 @@ class Connector:
         if answered.is_set() and name.answered is answered:
             name.answered = None
         return name.found
+
+
+def _explain(error: OSError) -> str:
+    if not error.errno:
+        return str(error)
+    text, cause = os.strerror(error.errno), _LIKELY_CAUSES.get(error.errno)
+    return f"{text}: {cause}" if cause else text
 
 
 async def _look_up(name: _Name, answered: trio.Event, host: str, port: int) -> None:

@@ -189,6 +189,27 @@ class TlsContext:
         """Whether connections request a certificate from the other side."""
         return self._verification != ssl.CERT_NONE
 
+    def warnings(self) -> list[str]:
+        """Return why peers or clients would probably refuse this server's certificate.
+
+        That is a guess: peers may trust other CAs, and a proxy may end the clients' TLS.
+        """
+        own, name = self._material.own, _names(self._options.own)
+        if objection := self._peers_objection(self._material):
+            problem = f"peers with the same trusted CAs would refuse the certificate: {objection}"
+        elif not self.serves_clients:
+            return []
+        elif objection := self._as_client(own):
+            problem = f"clients would refuse the certificate: {objection}"
+        elif lacking := {*self.advertised_hosts} - self._covered_hosts(own, self.advertised_hosts):
+            problem = (
+                f"the certificate is not valid for {', '.join(sorted(lacking))}, so clients that "
+                "check the advertised host refuse it: add that to its alternative names"
+            )
+        else:
+            return []
+        return [self._message(name, problem)]
+
     def _peers_objection(self, material: _Material) -> str:
         """Return why a peer with the same files would refuse this side, or ""."""
         if self._check_peer is None:

@@ -38,7 +38,14 @@ try:
         reader_left,
         spare_descriptor,
     )
-    from raftlog.system.files import VECTORS_MAX, lock_holder, secret_file, sync, write_at
+    from raftlog.system.files import (
+        VECTORS_MAX,
+        lock_holder,
+        memory_file_system,
+        secret_file,
+        sync,
+        write_at,
+    )
     from raftlog.system.memory import (
         Memory,
         cgroup_memory_limits,
@@ -93,6 +100,7 @@ __all__ = [
     "listener_of",
     "lock_holder",
     "lowest_ephemeral_port",
+    "memory_file_system",
     "memory_used",
     "notify",
     "open_alarm",

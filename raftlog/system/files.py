@@ -90,6 +90,22 @@ def reclaims_preallocation(device: int) -> bool:
     return bool(is_xfs) and [*map(int, re.findall(r"\d+", os.uname().release))] >= [5, 12]
 
 
+def memory_file_system(path: Path) -> str:
+    """Return the type of the file system, such as `tmpfs`, if `path` is in memory or would be
+    created there. Return "" for a disk, and if the system does not tell."""
+    for each in (path, *Path(os.path.realpath(path)).parents):
+        try:
+            device = os.stat(each).st_dev
+        except FileNotFoundError:
+            continue
+        except OSError:
+            break
+        mount = rf"(?m)^\d+ \d+ {os.major(device)}:{os.minor(device)} .* - (tmpfs|ramfs|devtmpfs) "
+        found = re.search(mount, kernel.read("/proc/self/mountinfo"))
+        return found[1] if found else ""
+    return ""
+
+
 def reclaimable_bytes(path: str, behind_end: int) -> int:
     """Return how many of the bytes behind a file's end XFS is sure to take back, or raise OSError.
 

@@ -65,7 +65,8 @@ def test_mount_points_do_not_make_a_directory_used(quorate: Runner, tmp_path: Pa
     assert format_(quorate, tmp_path).code == ExitCode.OK
 
 
-def test_a_settings_file_supplies_what_is_not_given(quorate: Runner, tmp_path: Path) -> None:
+def test_a_settings_file_supplies_what_is_not_given(quorate, tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr("partitions.tools.provisioning.lint.RESOLVE_S", 0)  # The hosts are made up.
     data = tmp_path / "data"
     config = tmp_path / "broker.toml"
     config.write_text(

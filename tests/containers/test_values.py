@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import json
 import re
 import subprocess
 import textwrap
 import tomllib
 
 import pytest
+import yaml
 
 from cli.commands.console import console
-from cli.container.settings import INTERNAL_FACTORS
+from cli.container.settings import INTERNAL_FACTORS, read_container
 from cli.container.uninstall import _HEADLESS
 from cli.monitoring.alerts import as_yaml, rule_file
 from jepsen.systems.kafka_jars import MissingTool
+from partitions.tools.provisioning import lint
 from tests.containers.engine import PACKAGING, PATIENCE_S
 from tests.containers.release import CHART
 from tests.interop import conda
@@ -51,6 +54,26 @@ def test_the_hook_can_tell_the_services_from_its_variable():
     assert _HEADLESS.fullmatch(hosts).groups() == ("logs", "ns", "k8s.test")
     services = re.findall(r"kind: Service\nmetadata:\n  name: (.*)", objects)
     assert sorted(services) == ["logs", "logs-headless"]
+
+
+@pytest.mark.parametrize(
+    "values",
+    ["", "{replicas: 1}", "{replicas: 5}", "{external: {enabled: true, domain: kafka.test}}"],
+)
+def test_the_settings_of_the_pods_get_no_warning(values, tmp_path, monkeypatch):
+    monkeypatch.setattr(lint, "RESOLVE_S", 0)  # as before Kubernetes has published the names
+    text = template(values)
+    objects = {each["kind"]: each for each in yaml.safe_load_all(text) if each}
+    pods = objects["StatefulSet"]["spec"]
+    file = tmp_path / "broker.toml"
+    file.write_text("".join(f'"{k}" = {json.dumps(v)}\n' for k, v in settings(text).items()))
+    for index in range(pods["replicas"]):
+        variables = {
+            each["name"]: each.get("value", "secret").replace("$(POD_NAME)", f"quorate-{index}")
+            for each in pods["template"]["spec"]["containers"][0]["env"]
+        }
+        found = read_container(file, variables | {"QUORATE_NODE_ID": str(index)}).settings
+        assert [*found.warnings, *lint.setup_warnings(found)] == []
 
 
 def test_the_tag_may_be_a_number():

@@ -7,7 +7,7 @@ import os
 import signal
 import socket
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import closing
 from functools import partial
 from pathlib import Path
@@ -51,6 +51,7 @@ from partitions.server.host.machine_limits import (
     segment_bytes_max,
     unsynced_bytes_max,
 )
+from partitions.server.host.setup_log import log_setup_problems
 from partitions.server.host.shutdown import end, end_at_next, unless_stopped
 from partitions.server.host.stalled_clients import StallDetector
 from partitions.server.host.store import once_open, serve_store
@@ -60,7 +61,7 @@ from partitions.server.limits import SessionLimits, limits_for
 from partitions.server.request_budget import RequestBudget
 from partitions.storage import FileLimits
 from raftlog import log_writer, system
-from raftlog.addresses import split
+from raftlog.addresses import join, split
 from raftlog.backoff import Backoff
 from raftlog.boundary import Boundary
 from raftlog.disk import tickets
@@ -141,6 +142,13 @@ class _Sockets(NamedTuple):
 
     def ports(self) -> dict[str, int]:
         """Return the port of each socket, under the name that the start-up log line gives it."""
+        return {name: _port(sock) for name, sock in self._named().items()}
+
+    def addresses(self) -> list[str]:
+        """Return `name=address` for each socket, with the IP address that it has bound."""
+        return [f"{name}={join(*sock.getsockname()[:2])}" for name, sock in self._named().items()]
+
+    def _named(self) -> dict[str, socket.socket]:
         named = {
             **self.clients,
             "peer": self.peer,
@@ -148,7 +156,7 @@ class _Sockets(NamedTuple):
             "store": self.store,
             "etcd": self.etcd,
         }
-        return {name.lower(): _port(sock) for name, sock in named.items() if sock is not None}
+        return {name.lower(): sock for name, sock in named.items() if sock is not None}
 
 
 class _Process:
@@ -167,6 +175,8 @@ class _Process:
         self._fs = fs
         self._properties = read_properties(fs)
         self._tls = BrokerTls(settings)
+        for warning in self._tls.warnings():
+            log.warning(warning)
 
     async def run(self) -> None:
         notifier = Notifier(os.environ, os.getpid())
@@ -240,7 +250,10 @@ class _Process:
                 nursery.start_soon(_blocked_loop_watch(broker, sockets).run)
                 broker.start()
                 notifier.watch(reactor, lambda: broker.watchdog.is_stuck)
-                nursery.start_soon(_listen_when_ready, broker, reactor, mesh, listeners, notifier)
+                say_why = partial(_say_why, broker, mesh, notifier, sockets.addresses())
+                nursery.start_soon(
+                    _listen_when_ready, broker, reactor, say_why, listeners, notifier
+                )
                 self._say_started(sockets.ports())
                 await anext(signals)
                 nursery.start_soon(end_at_next, signals)
@@ -479,7 +492,7 @@ def _follow_limits(
 async def _listen_when_ready(
     broker: Broker,
     reactor: TrioReactor,
-    mesh: Mesh,
+    say_why: Callable[[], Awaitable[None]],
     listeners: list[KafkaListener],
     notifier: Notifier,
 ) -> None:
@@ -490,7 +503,7 @@ async def _listen_when_ready(
     ready = trio.Event()
     broker.when_ready(ready.set)
     async with trio.open_nursery() as waiting:
-        waiting.start_soon(_say_why, broker, mesh, notifier)
+        waiting.start_soon(say_why)
         await ready.wait()
         waiting.cancel_scope.cancel()
     log.info("serving clients", node=broker.me.node)
@@ -498,14 +511,16 @@ async def _listen_when_ready(
     async with trio.open_nursery() as nursery:
         fetch = partial(fetch_keys, broker.sessions.authentications.key_sets())
         nursery.start_soon(keep_running, broker.engine.boundary, "keys of OAUTHBEARER", fetch)
+        problems = partial(log_setup_problems, broker)
+        nursery.start_soon(keep_running, broker.engine.boundary, "problems of the setup", problems)
         nursery.start_soon(run_checks, broker.sessions.authentications, reactor)
         for listener in listeners:
             nursery.start_soon(listener.run)
 
 
-async def _say_why(broker: Broker, mesh: Mesh, notifier: Notifier) -> NoReturn:
-    """While a starting broker waits for the metadata quorum and serves no clients, log the likely
-    reason, at growing intervals."""
+async def _say_why(broker: Broker, mesh: Mesh, notifier: Notifier, bound: list[str]) -> NoReturn:
+    """While a starting broker waits for the metadata quorum and serves no clients, log what it
+    sees, at growing intervals. `bound` has its own addresses."""
     notifier.status("waiting for the metadata quorum")
     backoff = Backoff(READY_LOG_S, READY_LOG_MAX_S)
     while True:
@@ -520,13 +535,26 @@ async def _say_why(broker: Broker, mesh: Mesh, notifier: Notifier) -> NoReturn:
             continue
         log.warning(
             "not serving clients yet: the metadata quorum does not respond",
-            reason="; ".join(mesh.unresolved())
-            or "is a majority of the voters running and connected? If they have new addresses, "
-            "put these into controller.quorum.voters",
+            reason="; ".join(_dial_errors(broker, mesh))
+            or "is a majority of the voters running and connected?",
+            advice="a majority of the voters must run, each with its peer.listener at the address "
+            "in looks_at. If one is wrong there, correct controller.quorum.voters",
+            listens_on=bound,
             controller=broker.control.access.node(),
             connected=mesh.connected(),
             looks_at=mesh.unanswered(),
         )
+
+
+def _dial_errors(broker: Broker, mesh: Mesh) -> list[str]:
+    """Return the last error for each known broker that is not connected, and for each other name
+    that does not resolve."""
+    failures = {node: mesh.dial_failure(node) for node in sorted(broker.peers.known)}
+    errors = {node: failure.error for node, failure in failures.items() if failure is not None}
+    return [
+        *(f"broker {node}: {error}" for node, error in errors.items()),
+        *(problem for problem in mesh.unresolved() if problem not in errors.values()),
+    ]
 
 
 def _set_peers(mesh: Mesh, dialled: set[int], addresses: Mapping[int, str]) -> None:

@@ -67,6 +67,17 @@ class BrokerTls:
             for (name, own, trusted), problem in by_port.values()
         ]
 
+    def warnings(self) -> list[str]:
+        """Return why clients or other brokers would probably refuse the certificates.
+
+        Peers count only if they require TLS. Otherwise the certificate may be meant for clients.
+        """
+        contexts = [each.context for each in self.clients.values()]
+        if self.peers is not None and self.peers.required:
+            contexts.append(self.peers.accepting)
+        contexts += filter(None, (self.admin, self.etcd, self.store))
+        return [warning for each in contexts for warning in each.warnings()]
+
     def _contexts(self) -> list[TlsContext]:
         contexts = [each.context for each in self.clients.values()]
         if self.peers is not None:

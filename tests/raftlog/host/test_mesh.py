@@ -501,9 +501,10 @@ async def test_the_last_failure_to_dial_tells_a_rejection_from_a_closed_port() -
     one.mesh.set_peers({2: PeerAddress("127.0.0.1", two.port), 3: PeerAddress("127.0.0.1", port)})
     async with running(one, two):
         await until(lambda: one.mesh.dial_failure(2) and one.mesh.dial_failure(3))
+        cause = "is that node stopped, or listening on another address?"
         assert [one.mesh.dial_failure(node) for node in (2, 3)] == [
             (f"127.0.0.1:{two.port}: the other side has a different secret", True),
-            (f"127.0.0.1:{port}: Connection refused", False),
+            (f"127.0.0.1:{port}: Connection refused: {cause}", False),
         ]
 
 
