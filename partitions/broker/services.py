@@ -32,6 +32,7 @@ from partitions.api.framework.byte_budget import ByteBudget
 from partitions.api.framework.client_traffic import ClientTraffic
 from partitions.api.framework.controller_calls import ControllerCalls
 from partitions.api.framework.coordinator_topic import CoordinatorTopics
+from partitions.api.framework.failed_coordinators import naming_senders
 from partitions.api.framework.leadership import PartitionLeadership
 from partitions.api.framework.services import (
     ApiSettings,
@@ -79,6 +80,7 @@ from partitions.replicas.compaction import CompactedPartition, Compactions
 from partitions.replicas.interface import Replica
 from partitions.replicas.leadership_transfers import LeadershipTransfers
 from partitions.replicas.manager import ReplicaManager
+from partitions.replicas.new_term import CoordinatorPauses
 from partitions.replicas.redundancy import Redundancy
 from partitions.replicas.tier_state import PartitionTiers, TakeOver
 from partitions.replicas.watchers import ReplicaWatchers
@@ -133,6 +135,8 @@ class PartitionAccess:
         self.unheard = manager.unheard
         self.disk_usage = manager.disk_usage
         self.hand_over = LeadershipTransfers(rpc, engine, manager.replicas).ask
+        self.coordinator_pauses = CoordinatorPauses(engine, rpc)
+        manager.preferred.is_paused = self.coordinator_pauses.is_paused
         self.redundancy = Redundancy(
             engine=engine, rpc=rpc, image=image, min_insync=manager.min_insync
         )
@@ -318,6 +322,8 @@ class BrokerCoordinators:
         self.admission = TransactionAdmission(rpc, partitions, self.transactions)
         self.share_states = ShareStateCoordinators(reactor, image, catch_up, rewinds)
         self.all = self.groups, self.transactions, self.share_states
+        for kind in self.all:
+            kind.pauses = partitions.coordinator_pauses
 
     def start(self) -> None:
         """Start the coordinators' periodic deletion of expired state."""
@@ -491,15 +497,18 @@ class BrokerServices:
     def for_sessions(self) -> SessionServices:
         """Return the request handlers and the other services that each client connection uses."""
         data = self.for_data
+        coordinated = {
+            **registry.bind(registry.TRANSACTIONS, self.for_transactions),
+            **registry.bind(registry.CONSUMER_GROUPS, self.for_groups),
+            **registry.bind(registry.SHARE_GROUPS, self.for_shares),
+            **registry.bind(registry.STREAMS_GROUPS, self.for_streams),
+        }
         handlers = {
             **registry.bind(registry.DATA, data),
             **registry.bind(registry.DISCOVERY, self.for_discovery),
             **registry.bind(registry.ADMIN, self.for_admin),
             **registry.bind(registry.SECURITY, self.for_security),
-            **registry.bind(registry.TRANSACTIONS, self.for_transactions),
-            **registry.bind(registry.CONSUMER_GROUPS, self.for_groups),
-            **registry.bind(registry.SHARE_GROUPS, self.for_shares),
-            **registry.bind(registry.STREAMS_GROUPS, self.for_streams),
+            **{key: naming_senders(own, self.coordinators.all) for key, own in coordinated.items()},
         }
         return SessionServices(
             reactor=data.reactor,

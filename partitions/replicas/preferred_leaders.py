@@ -82,6 +82,8 @@ class PreferredLeaders:
         self._interval_us = interval_us
         self.has_bad_link: Callable[[int], bool] = lambda node: False
         """Tells whether a broker loses appends, and so might have to step down again."""
+        self.is_paused: Callable[[int, int], bool] = lambda node, group: False
+        """Tells whether a broker pauses before it loads a partition's coordinator again."""
         self._started = False
         self._periodic = PeriodicTask(reactor, "preferred leaders", self._check)
         self._backoff = TransferBackoff(reactor)
@@ -247,6 +249,8 @@ class PreferredLeaders:
         if preferred is None or preferred == node.me or not self._backoff.allows(preferred):
             return None
         if obstacle(self._engine, group, preferred) or self.has_bad_link(preferred.node):
+            return None
+        if self.is_paused(preferred.node, group.id):
             return None
         away_us = clients_away_us(self._engine, self._reactor.now_us(), preferred)
         return None if away_us else preferred

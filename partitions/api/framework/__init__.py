@@ -7,6 +7,7 @@ setting_permissions  checks those of settings that reach other data
 gather               combines results that arrive one by one into one response
 coroutines           runs the steps of a request that waits more than once
 response_queue       builds large responses in steps
+failed_coordinators  logs whose request made a coordinator fail
 listings             lists all groups, transactional ids or clients
 byte_budget          limits the memory of responses and long polls
 client_traffic       counts each client's requests and bytes

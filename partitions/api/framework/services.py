@@ -14,6 +14,7 @@ from metadata.quorum.description import QuorumView
 from metadata.settings import ConfigEntry
 from partitions.api.framework.authorization import Access
 from partitions.coordinators.groups.share.share_partition import ShareLimits
+from partitions.coordinators.runtime.coordinators import Pauses
 from partitions.errors import ErrorCode
 from partitions.health_causes import HealthWarning
 from partitions.loggers import Loggers
@@ -170,6 +171,10 @@ class Partitions(Protocol):
 
     def leader(self, group: int) -> Leader | None:
         """Return the newest known leader of a Raft group with its term, or None."""
+
+    @property
+    def coordinator_pauses(self) -> Pauses | None:
+        """Keeps partitions away from brokers whose coordinators for them have failed."""
 
     def leader_term(self, group: int) -> int:
         """Return the term of the Raft group's last known leader, even if it has resigned, or 0 if

@@ -34,6 +34,8 @@ FORGET_FAILURES_US = 600_000_000
 """A failure counts as the first if there was none for this long."""
 NEW_TERM_US = 100_000
 """A new term begins this long after a failure, so that the successor has the appends in flight."""
+PASS_ON_US = 500_000
+"""A broker that leads a partition during its pause looks for a successor at this interval."""
 HANDOVER_US = 2_000_000
 """A failed coordinator is still reported for this long after its term. By then another broker has
 a coordinator for the partition, or clients can see that it has no leader."""
@@ -60,6 +62,16 @@ class Leaders(Protocol):
     @property
     def leader_changes(self) -> ReplicaWatchers:
         """The watchers that are called whenever this broker learns of a new leader."""
+
+
+class Pauses(Protocol):
+    """Keeps a partition's leadership away from this broker while that does not load it."""
+
+    def announce(self, group: int, end_us: int) -> None:
+        """Tell the other brokers until when this one does not load a Raft group's coordinator."""
+
+    def pass_on(self, group: int) -> None:
+        """Give up a Raft group's leadership, if another broker can load its coordinator now."""
 
 
 @lru_cache(maxsize=1024)
@@ -98,6 +110,10 @@ class Coordinators(Generic[C]):
         self._failures: dict[int, _Failures] = {}
         self.start_new_term: Callable[[int], None] = lambda group: None
         """Set by the broker. It ends this broker's term as the leader of a Raft group."""
+        self.failure_count = 0
+        """How often any of these coordinators has failed since the broker's start."""
+        self.pauses: Pauses | None = None
+        """Set by the broker."""
 
     def _make(self, replica: Replica) -> C:
         """Create the coordinator for a replica whose leadership has just been confirmed."""
@@ -134,8 +150,20 @@ class Coordinators(Generic[C]):
             failures = self._failures.get(replica.partition)
             if failures is not None and self._reactor.now_us() < failures.reload_us:
                 coordinator.load_at(failures.reload_us, failures.reason)
+                self._pass_on_soon(replica, coordinator)
             else:
                 coordinator.guard.run(coordinator.load)
+
+    def _pass_on_soon(self, replica: Replica, waiting: C) -> None:
+        """Offer the leadership to other brokers for as long as a coordinator waits to load."""
+
+        def pass_on() -> None:
+            if waiting.state is CoordinatorState.FAILED and not waiting.guard.is_stopped:
+                self._pass_on_soon(replica, waiting)
+                if self.pauses is not None:
+                    self.pauses.pass_on(replica.group)
+
+        self._reactor.call_at(self._reactor.now_us() + PASS_ON_US, pass_on)
 
     def _hand_over(self, failed: C) -> None:
         """Keep reporting a failed coordinator after its term. Until the next leader is confirmed,
@@ -152,14 +180,18 @@ class Coordinators(Generic[C]):
         """Count a coordinator's failure, and get its partition a new term.
 
         Another broker then loads it, which helps if the cause is in this broker's release or files.
-        If all fail, the leadership stays with each until its pause is over.
+        If all fail, the leadership goes to each when its pause is over.
         """
         coordinator, now_us = self._coordinators[replica.partition], self._reactor.now_us()
         before = self._failures.get(replica.partition)
         total = before.total if before and now_us < before.last_us + FORGET_FAILURES_US else 0
         self._failures[replica.partition] = _Failures(total + 1, now_us, coordinator.failure)
+        self.failure_count += 1
+        end_us = self._failures[replica.partition].reload_us
 
         def end_term() -> None:
+            if self.pauses is not None:
+                self.pauses.announce(replica.group, end_us)
             if coordinator.state is CoordinatorState.FAILED:
                 self.start_new_term(replica.group)
 

@@ -485,6 +485,8 @@ class FakeServices(BrokerServices):
     def replica(self, topic_id: bytes, partition: int) -> FakeReplica | None:
         return self.replicas.get((topic_id, partition))
 
+    coordinator_pauses = None
+
     def leader_term(self, group: int) -> int:
         leader = self.leader(group)
         return 0 if leader is None else leader.term

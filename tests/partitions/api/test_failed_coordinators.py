@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import contextmanager
 
 import pytest
+from structlog.testing import capture_logs
 
 from partitions import wire
 from partitions.coordinators.groups import records
@@ -121,6 +122,18 @@ def test_a_timer_fails_its_coordinator_alone_and_no_listing_hides_that():
     listed = listing_of(services)
     assert listed.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
     assert [each.group_id for each in listed.groups] == ["c"]
+
+
+def test_the_log_names_the_sender_of_the_request():
+    services, _ = coordinating(group_record("g"))
+    with capture_logs() as lines:
+        sent(services, 4, HEARTBEAT)
+        with raising(ClassicGroup, "heartbeat"):
+            sent(services, 4, HEARTBEAT)
+        sent(services, 4, HEARTBEAT)
+    (line,) = [each for each in lines if each["event"] == "a request has made a coordinator fail"]
+    assert (line["api"], line["group_id"], line["user"]) == ("HEARTBEAT", "g", "ANONYMOUS")
+    assert line["client_id"] and line["peer"]
 
 
 def test_a_failure_is_still_reported_between_two_terms():

@@ -8,12 +8,14 @@ from itertools import pairwise
 import pytest
 
 from partitions.client import NO_RETRY, ClientError, TopicPartition, offsets
+from partitions.coordinators.groups.classic.group import ClassicGroup
 from partitions.coordinators.groups.coordinator import GroupCoordinator
 from partitions.coordinators.runtime import coordinators
 from partitions.coordinators.runtime.appending import Appender
 from partitions.coordinators.runtime.open_changes import OpenChanges
 from partitions.coordinators.transactions.markers import MarkerSender
 from partitions.internal_topics import CONSUMER_OFFSETS
+from partitions.replicas import preferred_leaders
 from partitions.testing import SimCluster
 from partitions.tools.admin import broker_views, health
 from raftlog.boundary import watching
@@ -34,13 +36,14 @@ def wait(cluster, seconds):
     cluster.reactor.run_until(cluster.reactor.now_us() + seconds * SECOND_US)
 
 
-def started(nodes):
+def started(nodes, more=None):
     """A cluster in which the groups `a` and `b`, of different partitions, have offset 1."""
     settings = {
         "offsets.topic.num.partitions": "2",
         "offsets.topic.replication.factor": str(nodes),
         "transaction.state.log.replication.factor": str(nodes),
         "transaction.state.log.min.isr": "1",
+        **(more or {}),
     }
     cluster = SimCluster(1, nodes, settings=settings, whole_trace=False)
     cluster.start()
@@ -103,6 +106,57 @@ def test_the_partition_stays_with_the_one_broker_that_can_load_it(monkeypatch, s
         wait(cluster, 10)
     assert len(failures) <= 2 and cluster.leader(CONSUMER_OFFSETS, 1).node == spared
     assert offset_of(cluster, client, "a") == 1
+
+
+def paused_preferred_broker(monkeypatch):
+    """A cluster that balances leaders each second. The coordinator of `a` has failed once on its
+    preferred broker, which now pauses for 20 s. Also returns that broker's id."""
+    monkeypatch.setattr(coordinators, "RELOAD_FIRST_US", 20 * SECOND_US)
+    monkeypatch.setattr(preferred_leaders, "CLIENTS_BACK_US", SECOND_US)
+    cluster, client = started(3, {"leader.imbalance.check.interval.seconds": "1"})
+    wait(cluster, 3)
+    preferred = cluster.leader(CONSUMER_OFFSETS, 1).node
+    with monkeypatch.context() as patch, watching(expected="coordinator"):
+        patch.setattr(ClassicGroup, "check_commit", bug)
+        hasty = client.retrying_briefly(0)
+        with pytest.raises(ClientError):
+            cluster.run(offsets.commit(hasty, "a", {PARTITION: 2}))
+    wait(cluster, 1)
+    return cluster, preferred
+
+
+def leader_and_term(cluster):
+    node = cluster.leader(CONSUMER_OFFSETS, 1).node
+    return node, cluster.replicas(CONSUMER_OFFSETS, 1)[node].leader_epoch
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_partition_is_only_handed_back_after_the_pause_or_a_restart(monkeypatch, restarts):
+    cluster, preferred = paused_preferred_broker(monkeypatch)
+    before = leader_and_term(cluster)
+    wait(cluster, 5)
+    assert leader_and_term(cluster) == before and before[0] != preferred
+    if restarts:
+        cluster.brokers[preferred].kill()
+        cluster.start()
+    wait(cluster, 8 if restarts else 17)
+    assert leader_and_term(cluster)[0] == preferred
+
+
+def test_restarted_brokers_learn_of_a_pause_and_a_paused_leader_passes_on(monkeypatch):
+    cluster, preferred = paused_preferred_broker(monkeypatch)
+    for node in cluster.brokers.keys() - {preferred}:
+        cluster.brokers[node].kill()
+    cluster.start()
+    wait(cluster, 5)
+    node, term = before = leader_and_term(cluster)
+    wait(cluster, 4)
+    assert leader_and_term(cluster) == before and node != preferred
+    group = cluster.replicas(CONSUMER_OFFSETS, 1)[node].group_handle
+    assert group.try_transfer(cluster.brokers[preferred].broker.me) is None
+    wait(cluster, 2)
+    node, later = leader_and_term(cluster)
+    assert node != preferred and later >= term + 2
 
 
 def test_a_commit_that_cannot_be_applied_is_undecided_and_found_in_the_log(monkeypatch):

@@ -1,0 +1,42 @@
+"""Logs who sent a request that made a coordinator fail, so that an operator can stop the sender.
+
+The coordinator's guard logs the traceback, but knows neither the request nor its client.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any, Final, TypeVar
+
+from partitions.api.framework.context import RequestContext
+from partitions.coordinators.runtime.coordinators import Coordinators
+from partitions.wire import ApiKey
+from raftlog.logs import get_logger
+
+log = get_logger()
+
+T = TypeVar("T")
+_IDS: Final = ("group_id", "transactional_id")
+
+
+def naming_senders(
+    handler: Callable[[RequestContext, Any], T], kinds: Sequence[Coordinators[Any]]
+) -> Callable[[RequestContext, Any], T]:
+    """Wrap a handler, so that it logs its request's sender if a coordinator fails in the call."""
+
+    def handle(context: RequestContext, request: Any) -> T:
+        before = sum([kind.failure_count for kind in kinds])
+        try:
+            return handler(context, request)
+        finally:
+            if sum([kind.failure_count for kind in kinds]) != before:
+                log.error(
+                    "a request has made a coordinator fail",
+                    api=ApiKey(context.api_key).name,
+                    **{key: getattr(request, key) for key in _IDS if hasattr(request, key)},
+                    client_id=context.client_id,
+                    user=context.principal.name,
+                    peer=context.peer,
+                )
+
+    return handle
