@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -29,7 +30,7 @@ from partitions.client.delays import PAGE_RECORDS
 from partitions.client.delays import cancel as cancel_offsets
 from partitions.records import Record
 from partitions.tools.admin import delays, refused_records
-from partitions.tools.admin.connecting import doing, run
+from partitions.tools.admin.connecting import doing, for_each, required, run, waiting_for
 from partitions.tools.admin.delays import DELAY_PREFIX, LEADERS, DelayedRecord, DelayTopic
 from partitions.tools.admin.topic_partitions import no_partition
 from partitions.tools.errors import Failed, Invalid
@@ -162,12 +163,15 @@ async def _states(
         if name is None
         else delays.required_delay_topics(client, name, warns=False)
     )
-    found = []
-    for delay_topic in delay_topics:
+
+    async def states(delay_topic: DelayTopic) -> list[delays.DelayStateRow]:
         with doing(f"asking what waits in {delay_topic.name!r}", LEADERS):
-            rows = await delays.states(client, delay_topic)
-        found.append((delay_topic, rows))
-    return found
+            return await delays.states(client, delay_topic)
+
+    text = f"asking what waits in {len(delay_topics)} delay topics"
+    with waiting_for(text, LEADERS) if len(delay_topics) > 1 else nullcontext():
+        found = await for_each(client, delay_topics, states, until_error=True)
+    return list(required(found).items())
 
 
 def _with_times(rows: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:

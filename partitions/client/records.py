@@ -1,14 +1,16 @@
-"""Produces and fetches the record batches of one partition."""
+"""Produces and fetches the record batches of partitions."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 from partitions import wire
 from partitions.client.client import Client
 from partitions.client.errors import ClientError
-from partitions.client.routing import LeaderDestination, TopicPartition
+from partitions.client.routing import LeaderDestination, TopicPartition, by_topic
 from partitions.errors import ErrorCode
+from raftlog.addresses import Address
 
 FETCH_BYTES: Final = 256 * 1024
 _PRODUCE_VERSIONS: Final = range(3, 13)
@@ -101,3 +103,48 @@ async def fetch(
         return parts[0]
 
     return await client.retrying(attempt)
+
+
+async def fetch_all(
+    client: Client, offsets: Mapping[TopicPartition, int], max_bytes: int, *, committed: bool
+) -> dict[TopicPartition, wire.fetch.PartitionData | ClientError]:
+    """Fetch from several partitions without waiting, with one request to each leader.
+
+    `max_bytes` limits each response, so a partition may get nothing although it has records.
+    """
+
+    async def ask(
+        leader: Address, own: list[TopicPartition]
+    ) -> dict[TopicPartition, wire.fetch.PartitionData | ClientError]:
+        topics = [
+            wire.fetch.FetchTopic(
+                topic=name,
+                topic_id=await client.topic_id(name),
+                partitions=[
+                    wire.fetch.FetchPartition(
+                        partition=number,
+                        fetch_offset=offsets[TopicPartition(name, number)],
+                        partition_max_bytes=max_bytes,
+                    )
+                    for number in numbers
+                ],
+            )
+            for name, numbers in by_topic(own).items()
+        ]
+        request = wire.fetch.FetchRequest(
+            max_wait=0, max_bytes=max_bytes, isolation_level=int(committed), topics=topics
+        )
+        response = await client.send(leader, request, version=_FETCH_VERSIONS)
+        if response.error_code or not response.responses:  # none for a client over its quota
+            code = response.error_code or ErrorCode.THROTTLING_QUOTA_EXCEEDED
+            raise ClientError.of(code, api=request.API_KEY)
+        names = {topic.topic_id: topic.topic for topic in topics}
+        return {
+            TopicPartition(topic.topic or names[topic.topic_id], part.partition_index): (
+                ClientError.of(part.error_code, api=request.API_KEY) if part.error_code else part
+            )
+            for topic in response.responses
+            for part in topic.partitions
+        }
+
+    return await client.per_leader(offsets, ask)

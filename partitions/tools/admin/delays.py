@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, NamedTuple, TypedDict
 
@@ -33,6 +34,8 @@ TOPICS_PER_REQUEST: Final = 500
 LEADERS: Final = "the leaders of its partitions"
 """When a request about a delay topic takes long, a message tells the user which brokers have to
 respond. This is the phrase that names them."""
+_SCANS_AT_ONCE: Final = 8
+"""Each scan of a partition holds a page of records."""
 _SIZE_LIMIT: Final = "max.message.bytes"
 
 
@@ -139,9 +142,10 @@ async def search(client: Client, likely: Iterable[str] = ()) -> DelayTopicSearch
         some = readable[at : at + TOPICS_PER_REQUEST]
         said = await configs.readable(client, ConfigOwnerType.TOPIC, some, keys)
         settings |= {name: {k: v.value or "" for k, v in own.items()} for name, own in said.items()}
-    for name in [prefix + each for each in likely for prefix in ("", DELAY_PREFIX)]:
-        if name in listed and not settings.get(name):
-            settings[name] = {DELAY_TARGET: await _target_of(client, name)}
+    candidates = dict.fromkeys(prefix + each for each in likely for prefix in ("", DELAY_PREFIX))
+    asked = {x: _target_of(client, x) for x in candidates if x in listed and not settings.get(x)}
+    for name, target_name in results(await client.gather(asked, until_error=True)).items():
+        settings[name] = {DELAY_TARGET: target_name}
     found = []
     for name, own in sorted(settings.items()):
         if own.get(DELAY_TARGET):
@@ -304,7 +308,7 @@ async def states(client: Client, delay_topic: DelayTopic) -> list[DelayStateRow]
                 for each in said.refused
             ],
         }
-        for number, said in sorted(results(await client.gather(asked)).items())
+        for number, said in results(await client.gather(asked, until_error=True)).items()
     ]
 
 
@@ -352,16 +356,18 @@ async def next_due(
     """Return the `limit` records that are due first in these partitions of delay topics. With
     `key`, consider only the records that have this key."""
     found: list[DelayedRecord] = []
+    lock = threading.Lock()
 
     def take(page: list[DelayedRecord]) -> bool:
-        found.extend(each for each in page if key is None or each.key == key)
-        found[:] = sorted(found, key=lambda each: each[:4])[:limit]
-        # Pages come in due order, so stop once a page reaches the last record that is kept.
-        return not (page and len(found) == limit and page[-1][:4] >= found[-1][:4])
+        with lock:  # the partitions may be read in threads
+            found.extend(each for each in page if key is None or each.key == key)
+            found[:] = sorted(found, key=lambda each: each[:4])[:limit]
+            # Pages come in due order, so stop once a page reaches the last record that is kept.
+            return not (page and len(found) == limit and page[-1][:4] >= found[-1][:4])
 
     size = min(limit, delays.PAGE_RECORDS) if key is None else delays.PAGE_RECORDS
-    for delay_topic, partition in partitions:
-        await scan(client, delay_topic, partition, take, size)
+    scans = {each: scan(client, *each, take, size) for each in dict.fromkeys(partitions)}
+    results(await client.gather(scans, at_once=_SCANS_AT_ONCE, until_error=True))
     return found
 
 

@@ -103,7 +103,7 @@ class _Run:
                     await _take(take, location)
                 taken.add(number)
 
-        text = f"applying {len(by_location)} declarations, from {steps[0].location} on"
+        text = f"applying {len(by_location)} declarations"
         is_one = len(by_location) == 1  # whose operation reports its own waits
         try:
             with nullcontext() if is_one else waiting_for(text, "a majority of the voters"):

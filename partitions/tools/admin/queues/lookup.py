@@ -4,7 +4,7 @@ topic that the group's settings name."""
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -39,7 +39,6 @@ this prefix and the name of the queue's topic."""
 DEAD_LETTER_SETTING: Final = "errors.deadletterqueue.topic.name"
 _SETTINGS_AT_ONCE: Final = 100
 """A broker describes the settings of all groups of a request in one step of its event loop."""
-_GROUPS_AT_ONCE: Final = 20
 
 
 class ShareQueue(NamedTuple):
@@ -112,8 +111,8 @@ async def all_queues(
     shared = {each.group for each in listed if each.type == GroupProtocol.SHARE}
     by_group = await dead_letter_topics(client, {*shared, *topics})
     read = {group: {group} for group in by_group}
-    for some in slices(sorted(shared & by_group.keys()), _GROUPS_AT_ONCE):
-        read |= results(await client.gather({x: topics_read_by(client, x) for x in some}))
+    asked = {group: topics_read_by(client, group) for group in sorted(shared & by_group.keys())}
+    read |= results(await client.gather(asked, until_error=True))
     pairs = sorted((topic, group) for group in read for topic in read[group] if topic in topics)
     readers = Counter(topic for topic, _ in pairs)
     return [
@@ -154,18 +153,25 @@ async def find_queues(
                 by_topic.setdefault(each.topic, []).append(each)
         return by_topic.get(topic, [])
 
-    return [await _find(client, name, topics, readers_of) for name in names]
+    by_group = await dead_letter_topics(client, set(map(_named_group, names)))
+    return [await _find(client, name, topics, by_group, readers_of) for name in names]
+
+
+def _named_group(name: str) -> str:
+    topic, _, group = name.partition(":")
+    return group or topic
 
 
 async def _find(
     client: Client,
     name: str,
     topics: Collection[str],
+    by_group: Mapping[str, str],
     readers_of: Callable[[str], Awaitable[list[ShareQueue]]],
 ) -> ShareQueue:
     topic, _, group = name.partition(":")
-    chosen = group or topic
-    dead_letter_topic = configured = (await dead_letter_topics(client, [chosen])).get(chosen)
+    chosen = _named_group(name)
+    dead_letter_topic = configured = by_group.get(chosen)
     if dead_letter_topic is None and not group:
         queues = []
         if ConfigSource.DYNAMIC_GROUP not in await _setting_sources(client, topic):

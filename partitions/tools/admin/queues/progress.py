@@ -22,18 +22,16 @@ from partitions.client.errors import unless_lacking
 from partitions.client.groups import progress
 from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.offsets import EARLIEST, LATEST
-from partitions.client.records import fetch
+from partitions.client.records import fetch_all
 from partitions.errors import KafkaError
 from partitions.records import BatchHeader, iter_records, with_visibility
 from partitions.tools.admin.queues.lookup import ShareQueue
 from partitions.tools.admin.topic_partitions import PartitionSelection, existing, positions
-from raftlog.time_slices import slices
 
 BYTES_MAX = 16 * 1024 * 1024
 """By default, a `RecordCounter` fetches about this many bytes of batches in total. After that it
 counts every offset as one record, without reading it."""
 FETCH_BYTES = 1024 * 1024
-ASKED_AT_ONCE = 50
 
 
 class Offsets(NamedTuple):
@@ -111,10 +109,8 @@ async def backlogs(
             said.open_offsets, said.deleted_offsets, said.limit, said.dead_letter_problem
         )
 
-    found: dict[TopicPartition, Backlog] = {}
-    for some in slices(list(partitions), ASKED_AT_ONCE):
-        found |= results(await client.gather({partition: ask(partition) for partition in some}))
-    return found
+    asked = {partition: ask(partition) for partition in partitions}
+    return results(await client.gather(asked, until_error=True))
 
 
 class RecordCounter:
@@ -126,42 +122,65 @@ class RecordCounter:
     """
 
     def __init__(
-        self, client: Client, *, committed: bool = False, bytes_max: int | None = None
+        self,
+        client: Client,
+        *,
+        committed: bool = False,
+        bytes_max: int | None = None,
+        fetch_bytes: int = FETCH_BYTES,
     ) -> None:
         """Create a record counter that stops fetching after `bytes_max` bytes, or BYTES_MAX for
         None. With `committed`, records of aborted transactions are not counted."""
         self._client = client
         self._committed = committed
+        self._fetch_bytes = fetch_bytes
         self._left = BYTES_MAX if bytes_max is None else bytes_max
         self._readable: dict[str, bool] = {}
 
-    async def count(self, partition: TopicPartition, at: int, end: int) -> int:
-        """Count the partition's records from offset `at` up to `end`, exclusive.
+    async def count(self, ranges: Mapping[TopicPartition, range]) -> dict[TopicPartition, int]:
+        """Count the records in a range of offsets of each partition.
 
-        Every offset that cannot be fetched counts as a record, so the result may be too high, but
+        Every offset that cannot be fetched counts as a record, so a result may be too high, but
         never too low.
         """
-        count, before = 0, -1
-        while before < at < end and self._left > 0:
-            try:
-                if not await self._may_read(partition.topic):
-                    break
-                part = await fetch(
-                    self._client, partition, at, max_bytes=FETCH_BYTES, committed=self._committed
-                )
-            except ClientError as error:
-                self._left = 0 if error.retriable else self._left  # one timeout is enough
-                break
-            before = at
-            self._left -= len(part.records or b"")
-            aborted = [(e.first_offset, e.producer_id) for e in part.aborted_transactions or ()]
-            for header, batch, shown in with_visibility(part.records or b"", aborted):
-                if header.base_offset >= end:
-                    return count
-                if shown:
-                    count += _records_in(header, batch, at, end)
-                at = header.next_offset
-        return count + max(0, end - at)
+        counts, unread = dict.fromkeys(ranges, 0), dict(ranges)
+        wanted = [partition for partition, offsets in ranges.items() if offsets]
+        has_advanced = True
+        while wanted and has_advanced and self._left > 0:
+            parts = await self._fetch({partition: unread[partition].start for partition in wanted})
+            has_advanced = False
+            for partition, part in parts.items():
+                count, rest = _counted(part, unread[partition])
+                has_advanced |= rest != unread[partition]
+                counts[partition] += count
+                unread[partition] = rest
+            wanted = [each for each in wanted if each in parts and unread[each]]
+        return {partition: count + len(unread[partition]) for partition, count in counts.items()}
+
+    async def _fetch(
+        self, offsets: Mapping[TopicPartition, int]
+    ) -> dict[TopicPartition, wire.fetch.PartitionData]:
+        """Fetch once from these partitions, and leave out those that cannot be read."""
+        try:
+            allowed = {at: x for at, x in offsets.items() if await self._may_read(at.topic)}
+        except ClientError as error:
+            self._note(error)
+            return {}
+        answers = await fetch_all(
+            self._client, allowed, self._fetch_bytes, committed=self._committed
+        )
+        parts = {}
+        for partition, answer in answers.items():
+            if isinstance(answer, ClientError):
+                self._note(answer)
+            else:
+                self._left -= len(answer.records or b"")
+                parts[partition] = answer
+        return parts
+
+    def _note(self, error: ClientError) -> None:
+        if error.retriable:  # one timeout is enough
+            self._left = 0
 
     async def _may_read(self, topic: str) -> bool:
         if topic not in self._readable:
@@ -169,6 +188,19 @@ class RecordCounter:
                 self._client, topic, AclOperation.READ
             )
         return self._readable[topic]
+
+
+def _counted(part: wire.fetch.PartitionData, offsets: range) -> tuple[int, range]:
+    """Count the fetched records that have these offsets. Also return the offsets after them."""
+    count, at, end = 0, offsets.start, offsets.stop
+    aborted = [(e.first_offset, e.producer_id) for e in part.aborted_transactions or ()]
+    for header, batch, shown in with_visibility(part.records or b"", aborted):
+        if header.base_offset >= end:
+            return count, range(0)
+        if shown:
+            count += _records_in(header, batch, at, end)
+        at = header.next_offset
+    return count, range(at, end)
 
 
 def _records_in(header: BatchHeader, batch: memoryview, first: int, end: int) -> int:

@@ -3,14 +3,16 @@ locked, done and dead-lettered."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from functools import partial
 from typing import NamedTuple, TypedDict
 
 from partitions.client import Client, TopicPartition
 from partitions.client.groups.descriptions import GroupProtocol, describe
 from partitions.client.groups.progress import GroupPosition, positions
 from partitions.tools.admin import configs, delays
-from partitions.tools.admin.connecting import doing
+from partitions.tools.admin.connecting import doing, for_each, required, waiting_for
 from partitions.tools.admin.groups import COORDINATOR
 from partitions.tools.admin.queues.journal import unsent_dead_letters
 from partitions.tools.admin.queues.lookup import (
@@ -20,7 +22,7 @@ from partitions.tools.admin.queues.lookup import (
     gaps,
     require_queue,
 )
-from partitions.tools.admin.queues.progress import RecordCounter, backlogs, offsets
+from partitions.tools.admin.queues.progress import FETCH_BYTES, RecordCounter, backlogs, offsets
 from partitions.tools.admin.share_counts import BACKOFF, LOCKED, ShareCounts
 from partitions.tools.notices import note
 
@@ -70,6 +72,11 @@ class _Group(NamedTuple):
     settings: Mapping[str, str | None]
 
 
+class _Row(NamedTuple):
+    stats: QueueStats
+    partitions: list[TopicPartition]
+
+
 async def _group(client: Client, name: str) -> _Group:
     known = await positions(client, name, GroupProtocol.SHARE)
     described = await describe(client, name, [GroupProtocol.SHARE])
@@ -99,15 +106,52 @@ async def listed(client: Client, names: Sequence[str]) -> list[QueueStats]:
         note(f"quorate: {search.gap}")
     for delay_topic in search.found:
         by_target.setdefault(delay_topic.target, []).append(delay_topic)
-    groups: dict[str, _Group] = {}
-    rows, share_counts = [], ShareCounts(client)
-    for queue in queues:
-        with doing(f"asking for the progress of group {queue.group!r}", COORDINATOR):
-            if queue.group not in groups:
-                groups[queue.group] = await _group(client, queue.group)
+    text = f"asking for the progress of {len(queues)} queues"
+    with waiting_for(text, COORDINATOR) if len(queues) > 1 else nullcontext():
+        return await _rows(client, queues, by_target)
+
+
+async def _rows(
+    client: Client,
+    queues: Sequence[ShareQueue],
+    by_target: Mapping[str, Sequence[delays.DelayTopic]],
+) -> list[QueueStats]:
+    # The queues are counted concurrently, so each fetches less at a time.
+    fetch_bytes = max(FETCH_BYTES // 8, FETCH_BYTES // max(1, len(queues)))
+    new_counter = partial(RecordCounter, client, fetch_bytes=fetch_bytes)
+
+    async def group_of(name: str) -> _Group:
+        with _asking_about(name):
+            return await _group(client, name)
+
+    async def row_of(queue: ShareQueue) -> _Row:
+        with _asking_about(queue.group):
             delay_topics = by_target.get(queue.topic, ())
-            rows.append(await _row(client, queue, groups[queue.group], delay_topics, share_counts))
-    return rows
+            return await _row(client, queue, groups[queue.group], delay_topics, new_counter)
+
+    names = [queue.group for queue in queues]
+    groups = required(await for_each(client, names, group_of, until_error=True))
+    rows = required(await for_each(client, queues, row_of, until_error=True))
+    share_counts = ShareCounts(client)
+    for row in rows.values():
+        await _add_share_counts(row, share_counts)
+    return [rows[queue].stats for queue in queues]
+
+
+def _asking_about(group: str) -> AbstractContextManager[None]:
+    return doing(f"asking for the progress of group {group!r}", COORDINATOR)
+
+
+async def _add_share_counts(row: _Row, share_counts: ShareCounts) -> None:
+    """Fill in the locked messages and those in backoff, if there may be any."""
+    found = row.stats
+    if found["locked"] is not None and found["backoff"] is not None:
+        return
+    counts = (await share_counts.of(found["group"], row.partitions)).values()
+    if locked := [each[LOCKED] for each in counts if LOCKED in each]:
+        found["locked"] = min(found["open"], sum(locked))
+    if pausing := [each[BACKOFF] for each in counts if BACKOFF in each]:
+        found["backoff"] = min(found["open"], sum(pausing))
 
 
 async def stats(
@@ -125,7 +169,8 @@ async def stats(
     not read, so locked messages and those in backoff are unknown if there may be any.
     """
     group = await _group(client, queue.group)
-    return await _row(client, queue, group, delay_topics, None, counted_bytes)
+    new_counter = partial(RecordCounter, client, bytes_max=counted_bytes)
+    return (await _row(client, queue, group, delay_topics, new_counter)).stats
 
 
 async def _row(
@@ -133,26 +178,19 @@ async def _row(
     queue: ShareQueue,
     group: _Group,
     delay_topics: Sequence[delays.DelayTopic],
-    share_counts: ShareCounts | None,
-    counted_bytes: int | None = None,
-) -> QueueStats:
+    new_counter: Callable[..., RecordCounter],
+) -> _Row:
     partitions = await offsets(client, queue, group.positions)
     said = await backlogs(client, queue.group, partitions)
     workers, settings = group.workers, group.settings
     isolation = settings.get("share.isolation.level")
-    counter = RecordCounter(
-        client, committed=isolation == "read_committed", bytes_max=counted_bytes
-    )
-    ahead = {at: await counter.count(at, each.start, each.end) for at, each in partitions.items()}
+    counter = new_counter(committed=isolation == "read_committed")
+    ahead = await counter.count({at: range(x.start, x.end) for at, x in partitions.items()})
     left = sum(min(ahead[at], each.open) for at, each in said.items())
     expired = sum(min(each.expired, partitions[at].first) for at, each in said.items())
-    before = [x.first + await counter.count(at, x.first, x.start) for at, x in partitions.items()]
+    before = await counter.count({at: range(x.first, x.start) for at, x in partitions.items()})
+    passed = sum(each.first for each in partitions.values()) + sum(before.values())
     may_pause = left and settings.get("share.redelivery.backoff.ms", "0") != "0"
-    counts = {}
-    if share_counts is not None and (workers or may_pause):
-        counts = await share_counts.of(queue.group, partitions)
-    locked = [each[LOCKED] for each in counts.values() if LOCKED in each]
-    pausing = [each[BACKOFF] for each in counts.values() if BACKOFF in each]
     own = [
         delay_topic
         for delay_topic in delay_topics
@@ -161,17 +199,17 @@ async def _row(
     delayed = delays.totals(
         [row for delay_topic in own for row in await delays.states(client, delay_topic)]
     )
-    return {
+    found: QueueStats = {
         "queue": queue.name,
         "open": left,
-        "locked": min(left, sum(locked)) if locked or not workers else None,
-        "done": sum(before) + sum(ahead.values()) - left - expired,
+        "locked": None if workers else 0,
+        "done": passed + sum(ahead.values()) - left - expired,
         "expired": expired,
-        "dead": await _dead(client, queue.dead_letter_topic, counted_bytes)
+        "dead": await _dead(client, queue.dead_letter_topic, new_counter())
         if queue.dead_letter_topic
         else None,
         "workers": workers,
-        "backoff": min(left, sum(pausing)) if pausing or not may_pause else None,
+        "backoff": None if may_pause else 0,
         "delayed": delayed["waiting"],
         "overdue": delayed["overdue"],
         "full": any(each.limit for each in said.values()),
@@ -185,13 +223,14 @@ async def _row(
         "topic": queue.topic,
         "group": queue.group,
     }
+    return _Row(found, list(partitions))
 
 
-async def _dead(client: Client, topic: str, counted_bytes: int | None) -> int:
+async def _dead(client: Client, topic: str, counter: RecordCounter) -> int:
     """Count the records of the dead-letter topic `topic` that have not been sent back to the topics
     that they came from."""
-    counter, total = RecordCounter(client, bytes_max=counted_bytes), 0
+    total, newest = 0, {}
     for partition, unsent in (await unsent_dead_letters(client, topic)).items():
-        *stayed, newest = unsent.spans()
-        total += sum(map(len, stayed)) + await counter.count(partition, newest.start, newest.stop)
-    return total
+        *stayed, newest[partition] = unsent.spans()
+        total += sum(map(len, stayed))
+    return total + sum((await counter.count(newest)).values())

@@ -27,19 +27,30 @@ LOG = [batch(0, range(10), 9), batch(10, [15, 900], 999), batch(WIDE, [WIDE], WI
 def leader(monkeypatch: pytest.MonkeyPatch) -> None:
     """Answers a Fetch with one batch."""
 
-    async def fetch(client: Any, partition: Any, offset: int, **_: Any) -> Any:
+    async def fetch_all(client: Any, offsets: Any, *_: Any, **__: Any) -> Any:
+        """Like a response that is full, it has nothing for the later partitions."""
+        first, offset = next(iter(offsets.items()))
         found = next((each for each in LOG if parse_header(each).last_offset >= offset), b"")
-        return SimpleNamespace(records=found, aborted_transactions=None)
+        return {
+            each: SimpleNamespace(records=found * (each == first), aborted_transactions=None)
+            for each in offsets
+        }
 
     async def is_allowed(*_: Any) -> bool:
         return True
 
-    monkeypatch.setattr(progress, "fetch", fetch)
+    monkeypatch.setattr(progress, "fetch_all", fetch_all)
     monkeypatch.setattr(progress.authorized, "on_topic", is_allowed)
 
 
 def count(first: int, end: int) -> int:
-    return sockets.run(progress.RecordCounter(None).count(TopicPartition("t", 0), first, end))
+    at = TopicPartition("t", 0)
+    return sockets.run(progress.RecordCounter(None).count({at: range(first, end)}))[at]
+
+
+def test_partitions_that_share_a_response_are_all_counted() -> None:
+    ranges = {TopicPartition("t", n): range(n, 1000) for n in range(3)}
+    assert list(sockets.run(progress.RecordCounter(None).count(ranges)).values()) == [12, 11, 10]
 
 
 @pytest.mark.parametrize(
