@@ -50,6 +50,7 @@ from tests.interop.old_clients.clients import CURRENT, OLD, Client
 from tests.interop.programs import PROGRAMS, survival
 from tests.interop.programs.program import Program
 from tests.interop.results import ERRORS, FAILED, PASSED, SKIPPED, Result, contained, result_of
+from tests.interop.shapes import readers as shapes
 from tests.interop.tools import BOOTSTRAP, CALLS, Call
 from tests.live.cluster import running
 
@@ -89,6 +90,12 @@ def installed_clients(only: str) -> list[Client]:
     """Those with `only` in the name of a row that can be run."""
     wanted = [each for each in (*OLD, *CURRENT) if any(only in row for row in rows_of(each))]
     return [each for each in wanted if is_installed(each.name, each.install)]
+
+
+def installed_readers(only: str) -> list[Client]:
+    """Those with `only` in the name of their row of log shapes that can be run."""
+    wanted = [each for each in shapes.CLIENTS if only in shapes.name_of(each)]
+    return [each for each in wanted if is_installed(shapes.name_of(each), each.install)]
 
 
 def installed_pythons(only: str) -> list[str]:
@@ -236,6 +243,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
     watches = not given.only and is_installed("Prometheus", monitoring.install)
     signs_on = not given.only and is_installed("Keycloak", keycloak.install)
     clients = installed_clients(given.only)
+    readers = installed_readers(given.only)
     installs = [row for row in installation.ROWS if given.only in row]
     installs = installs if installs and is_installed("install", installation.install) else []
     versions = installed_pythons(given.only)
@@ -251,6 +259,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
         tables.NAME: tables.run() if java and given.only in tables.NAME else (),
         "old clients": old_rows.run(given.only, clients, systems),
         "codecs": broker_batches.run(given.only, clients),
+        "shapes": shapes.run(readers),
         registry.PREFIX: registry.run(schemas),
         tiered.PREFIX: tiered.run() if tiers else (),
         monitoring.PREFIX: monitoring.run() if watches else (),
@@ -275,6 +284,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
     not_run.update(each.name for each in registry.ROWS if each not in schemas)
     not_run.update(each.NAME for each in all_guides if each not in guides)
     not_run.update(*[rows_of(each) for each in (*OLD, *CURRENT) if each not in clients])
+    not_run.update(shapes.name_of(each) for each in shapes.CLIENTS if each not in readers)
     if not java:
         not_run.update([call.name for call in CALLS], [administration.NAME, tables.NAME])
     listed = set(PASSING.read_text().splitlines()) - not_run

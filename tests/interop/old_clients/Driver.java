@@ -51,6 +51,9 @@ public class Driver {
     static void consume(Properties settings, String group, List<String> topics) {
         settings.put("group.id", group);
         settings.put("auto.offset.reset", "earliest");
+        if (System.getenv("ISOLATION_LEVEL") != null) {
+            settings.put("isolation.level", System.getenv("ISOLATION_LEVEL"));
+        }
         Thread input = new Thread(() -> new Scanner(System.in).hasNext());
         input.setDaemon(true);
         input.start();

@@ -10,5 +10,6 @@ The user is alice; the mechanism `none` is for listeners without SASL. `produce`
 `CODEC TOPIC PARTITION TIMESTAMP KEY VALUE`, and prints the offset of each. It waits for all
 acknowledgements at an empty line, and only there may the codec change. `consume` prints lines of
 `TOPIC PARTITION OFFSET TIMESTAMP KEY VALUE` until its input ends, and then leaves the group. Keys
-and values are hexadecimal, or `null`. An error ends the program.
+and values are hexadecimal, or `null`. An error ends the program. The variable ISOLATION_LEVEL sets
+that of a consumer, if its library has one.
 """

@@ -5,8 +5,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from functools import cached_property
+from http.client import HTTPConnection
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -32,11 +33,13 @@ from metadata.settings.authentication import PLAIN_MODULE
 from partitions.errors import ErrorCode
 from partitions.records import iter_records, parse_header, split_batches
 from partitions.wire import ApiKey
+from raftlog.metrics.parsing import families
 from tests.interop.old_clients.processes import PASSWORD, PATIENCE_S, Access, Message
 from tests.live.raw import connected, leaders
 from tests.live.waiting import wait_for
 from tests.partitions.api.requests import fetch
 
+FETCH_REQUESTS = "kafka_server_brokertopicmetrics_totalfetchrequests_total"
 MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 PARTITIONS = 3
 SCRAM_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule"
@@ -66,17 +69,23 @@ class _SaslBrokers(BrokerSystem):
     def sasl_ports(self) -> dict[int, int]:
         return self._ports()
 
+    @cached_property
+    def admin_ports(self) -> dict[int, int]:
+        return self._ports()
+
     def settings(self, node: int) -> dict[str, object]:
         settings = {**super().settings(node), **SETTINGS}
         for name in ("listeners", "advertised.listeners"):
             settings[name] += f",LOGIN://{self.links.address(node)}:{self.sasl_ports[node]}"
         protocols = settings.get("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT")
         settings["listener.security.protocol.map"] = f"{protocols},LOGIN:SASL_PLAINTEXT"
-        return settings | (KAFKA_SETTINGS if isinstance(self, KafkaSystem) else {})
+        if isinstance(self, KafkaSystem):
+            return settings | KAFKA_SETTINGS
+        return settings | {"admin.listener": self.links.listens_at(node, self.admin_ports[node])}
 
 
 class Cluster:
-    """Three running brokers."""
+    """Running brokers."""
 
     def __init__(self, brokers: _SaslBrokers) -> None:
         self._brokers = brokers
@@ -120,6 +129,10 @@ class Cluster:
         ]
         change = ConfigResource(kind, name, incremental_configs=entries)
         self._admin.incremental_alter_configs([change])[change].result(PATIENCE_S)
+
+    def trim(self, topic: str, partition: int, offset: int) -> None:
+        (deleted,) = self._admin.delete_records([TopicPartition(topic, partition, offset)]).values()
+        deleted.result(PATIENCE_S)
 
     def producer(self, codec: str, more: Mapping[str, object] = {}) -> Producer:
         """It sends when it is flushed."""
@@ -173,6 +186,17 @@ class Cluster:
         found = asked[group].result(PATIENCE_S).topic_partitions
         return {(each.topic, each.partition): each.offset for each in found}
 
+    def fetch_requests(self) -> int:
+        """The number of Fetch requests that quorate's brokers have received."""
+        total = 0.0
+        for node, port in self._brokers.admin_ports.items():
+            host = self._brokers.links.address(node)
+            with closing(HTTPConnection(host, port, timeout=PATIENCE_S)) as connection:
+                connection.request("GET", "/metrics")
+                (family,) = families(connection.getresponse().read(), [FETCH_REQUESTS])
+            total += sum(sample.value for sample in family.samples())
+        return int(total)
+
     def _address(self, node: int) -> Address:
         return Address(self._brokers.links.address(node), self._brokers.clients[node])
 
@@ -209,10 +233,10 @@ def now_ms() -> int:
 
 
 @contextmanager
-def running(system: type[BrokerSystem]) -> Iterator[Cluster]:
+def running(system: type[BrokerSystem], nodes: Sequence[int] = (1, 2, 3)) -> Iterator[Cluster]:
     """A new cluster of quorate or Kafka."""
     with TemporaryDirectory(prefix="quorate-interop-") as name:
-        brokers = type(system.__name__, (_SaslBrokers, system), {})(Path(name))
+        brokers = type(system.__name__, (_SaslBrokers, system), {})(Path(name), nodes=nodes)
         try:
             brokers.start()
             yield Cluster(brokers)

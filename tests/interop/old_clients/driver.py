@@ -1,17 +1,21 @@
-"""kafka-python and confluent-kafka as programs of the tests: see `__init__.py`.
+"""The Python libraries and kcat as programs of the tests: see `__init__.py`.
 
 The first argument is the name of the library's module. Nothing of the project is imported: the path
-has only that library.
+has only that library. aiokafka and kcat only consume, and without authentication.
 """
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import os
+import subprocess
 import sys
 import threading
 
 POLL_S = 0.2
+JOIN_S = 60
+ISOLATION_LEVEL = os.environ.get("ISOLATION_LEVEL")
 
 
 class KafkaPython:
@@ -38,13 +42,17 @@ class KafkaPython:
         return [each.get().offset for each in sent]
 
     def consume(self, group, topics, goes_on):
-        from kafka import KafkaConsumer
+        from kafka import KafkaConsumer, __version__
 
+        if ISOLATION_LEVEL and "isolation_level" in KafkaConsumer.DEFAULT_CONFIG:
+            self.settings["isolation_level"] = ISOLATION_LEVEL
         consumer = KafkaConsumer(
             *topics, **self.settings, group_id=group, auto_offset_reset="earliest"
         )
+        # Version 3 forgets its join if `poll` times out during it.
+        poll_s = POLL_S if __version__.startswith("2.") else JOIN_S
         while goes_on():
-            for records in consumer.poll(POLL_S * 1000).values():
+            for records in consumer.poll(poll_s * 1000).values():
                 for r in records:
                     show(r.topic, r.partition, r.offset, r.timestamp, r.key, r.value)
         consumer.close()
@@ -87,6 +95,8 @@ class Confluent:
     def consume(self, group, topics, goes_on):
         from confluent_kafka import Consumer
 
+        if ISOLATION_LEVEL:
+            self.settings["isolation.level"] = ISOLATION_LEVEL
         consumer = Consumer({**self.settings, "group.id": group, "auto.offset.reset": "earliest"})
         consumer.subscribe(topics)
         while goes_on():
@@ -94,6 +104,49 @@ class Confluent:
                 assert m.error() is None, m.error()
                 show(m.topic(), m.partition(), m.offset(), m.timestamp()[1], m.key(), m.value())
         consumer.close()
+
+
+class AioKafka:
+    def __init__(self, brokers, mechanism, password):
+        self.brokers = brokers
+
+    def consume(self, group, topics, goes_on):
+        asyncio.run(self._consume(group, topics, goes_on))
+
+    async def _consume(self, group, topics, goes_on):
+        from aiokafka import AIOKafkaConsumer
+
+        async with AIOKafkaConsumer(
+            *topics,
+            bootstrap_servers=self.brokers,
+            group_id=group,
+            auto_offset_reset="earliest",
+            isolation_level=ISOLATION_LEVEL,
+        ) as consumer:
+            while goes_on():
+                for records in (await consumer.getmany(timeout_ms=POLL_S * 1000)).values():
+                    for r in records:
+                        show(r.topic, r.partition, r.offset, r.timestamp, r.key, r.value)
+
+
+class Kcat:
+    """For keys and values without white space. It runs until this process ends."""
+
+    def __init__(self, brokers, mechanism, password):
+        self.brokers = brokers
+
+    def consume(self, group, topics, goes_on):
+        settings = ["-X", "auto.offset.reset=earliest", "-X", f"isolation.level={ISOLATION_LEVEL}"]
+        kcat = ["kcat", "-b", self.brokers, *settings, "-q", "-u", "-f", r"%t %p %o %T %k %s\n"]
+        command = ["setpriv", "--pdeathsig", "KILL", *kcat, "-G", group, *topics]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
+            for line in process.stdout:
+                *numbers, key, value = line.split()
+                show(*[each.decode() for each in numbers], key, value)
+        sys.exit(process.returncode)
+
+
+LIBRARIES = {"kafka": KafkaPython, "confluent_kafka": Confluent, "aiokafka": AioKafka, "kcat": Kcat}
 
 
 def show(*fields):
@@ -108,8 +161,7 @@ def parse(line):
 
 def main(module, action, brokers, mechanism, password, *more):
     logging.basicConfig(level=logging.WARNING)
-    library = {"kafka": KafkaPython, "confluent_kafka": Confluent}[module]
-    client = library(brokers, mechanism, password)
+    client = LIBRARIES[module](brokers, mechanism, password)
     if action == "consume":
         waiting = threading.Thread(target=os.read, args=(0, 1), daemon=True)
         waiting.start()

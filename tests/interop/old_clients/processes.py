@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import subprocess
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import chain
 from tempfile import NamedTemporaryFile
@@ -101,9 +101,12 @@ class Member:
 
 
 @contextmanager
-def member(client: Client, access: Access, group: str, *topics: str) -> Iterator[Member]:
-    """A consumer that is gone after the block."""
-    command = [*client.command(), "consume", *access, group, *topics]
+def member(
+    client: Client, access: Access, group: str, *topics: str, variables: Mapping[str, str] = {}
+) -> Iterator[Member]:
+    """A consumer that is gone after the block. `variables` are added to its environment."""
+    environment = [f"{name}={value}" for name, value in variables.items()]
+    command = ["env", *environment, *client.command(), "consume", *access, group, *topics]
     with (
         NamedTemporaryFile("ab") as output,
         NamedTemporaryFile("a+b") as log,

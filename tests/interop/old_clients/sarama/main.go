@@ -122,6 +122,9 @@ func (printer) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.Co
 
 func consume(brokers []string, config *sarama.Config, name string, topics []string) {
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
+	if os.Getenv("ISOLATION_LEVEL") == "read_committed" {
+		config.Consumer.IsolationLevel = sarama.ReadCommitted
+	}
 	group := must(sarama.NewConsumerGroup(brokers, name, config))
 	running, stop := context.WithCancel(context.Background())
 	go func() {
