@@ -109,7 +109,7 @@ def faults(consumer: Member, logs: Sequence[Log], client: Client, level: str) ->
 
 def is_idle(cluster: Cluster, consumers: int) -> bool:
     before = cluster.fetch_requests()
-    time.sleep(IDLE_S)
+    time.sleep(IDLE_S)  # a rate needs a span of time
     return cluster.fetch_requests() - before <= consumers * IDLE_FETCHES_MAX
 
 
