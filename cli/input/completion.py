@@ -1,7 +1,7 @@
 """Finds the names that the shell completes, in the table of settings or by querying the cluster.
 
-A user waits for the result, so queries to the cluster take less than a second, and errors silently
-complete nothing.
+A user waits for the result, so each response of the cluster gets less than a second, and errors
+silently complete nothing.
 """
 
 from __future__ import annotations

@@ -286,11 +286,11 @@ class SocketConnection(ClientConnection):
             return
         with self._using_socket():
             try:
-                began = await self._blocking(partial(self._connect, timeout_s))
+                await self._blocking(partial(self._connect, timeout_s))
                 if self._closed:
                     raise self._failure
                 if self._network.security.authenticator is not None:
-                    await self._authenticate(timeout_s, time.monotonic() - began)
+                    await self._authenticate(timeout_s)
             except BaseException as error:
                 self._end(error)
                 raise
@@ -308,7 +308,7 @@ class SocketConnection(ClientConnection):
             return
         timeout_s = first.timeout_s
         try:
-            await self._authenticate(timeout_s, 0)
+            await self._authenticate(timeout_s)
         except (OSError, wire.MalformedFrame, ClientError) as cause:
             self._end(self._renewal_error(cause, timeout_s))
         except BaseException:  # nothing can follow a part of the exchange
@@ -336,7 +336,7 @@ class SocketConnection(ClientConnection):
         response: R = call.result()
         return response
 
-    async def _authenticate(self, timeout_s: float, spent_s: float) -> None:
+    async def _authenticate(self, timeout_s: float) -> None:
         from partitions.client.security.authentication import authenticate, user_of
 
         security, former = self._network.security, self._authenticator
@@ -344,14 +344,13 @@ class SocketConnection(ClientConnection):
         chosen = security.authenticator if is_fixed else await self._blocking(self._take_turn)
         assert chosen is not None
         began = time.monotonic()
-        left = partial(left_s, began + timeout_s - spent_s)
         with self._recording(timeout_s):
             if former is not None and user_of(former) != user_of(chosen):
                 # A broker would refuse that like a wrong password.
                 raise ConnectionAbortedError("the client's user has changed")
             self._authenticator = chosen
             send, host = self._request_of_login, self._address.host
-            lifetime_s = await authenticate(send, chosen, host, left, self._blocking) / 1000
+            lifetime_s = await authenticate(send, chosen, host, timeout_s, self._blocking) / 1000
         used_s = max(lifetime_s / 2, min(LIFETIME_USED * lifetime_s, lifetime_s - MARGIN_S))
         self._pipeline.login_due_s = began + used_s if lifetime_s > 0 else math.inf
 
@@ -380,17 +379,16 @@ class SocketConnection(ClientConnection):
             if refusals is not None:
                 refusals.end_turn()
 
-    def _connect(self, timeout_s: float) -> float:
-        """Connect and do the TLS handshake, blocking. Return the monotonic time after the DNS
-        lookup."""
+    def _connect(self, timeout_s: float) -> None:
+        """Connect and do the TLS handshake, blocking."""
         network, host = self._network, self._address.host
         security = network.security.current()
         if (refusals := network.security.refusals) is not None:
             refusals.choose(self._address, security.authenticator)  # for its error
         resolve(host, max(timeout_s, network.lookup_s), network.on_slow_lookup)
-        began = time.monotonic()
         self._socket = dial(self._address, timeout_s)
         try:
+            self._socket.settimeout(timeout_s)
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if (context := security.tls) is not None:
                 from partitions.client.security import tls
@@ -407,7 +405,6 @@ class SocketConnection(ClientConnection):
         finally:
             if self._closed:  # meanwhile, by another thread
                 self._socket.close()
-        return began
 
     def _responded(self, key: wire.ApiKey) -> None:
         security = self._network.security

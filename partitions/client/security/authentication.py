@@ -20,18 +20,18 @@ async def authenticate(
     send: Callable[[wire.Request[Any], int, float], Awaitable[Any]],
     authenticator: Authenticator,
     host: str,
-    left_s: Callable[[], float],
+    timeout_s: float,
     blocking: BlockingCaller,
 ) -> int:
-    """Authenticate within `left_s()` seconds, and return the session's lifetime in ms, or 0 if
-    unlimited.
+    """Authenticate, and return the session's lifetime in ms, or 0 if unlimited.
 
-    `send` works like `ClientConnection.request`. This raises ClientError, and whatever that raises.
+    `send` works like `ClientConnection.request`, and `timeout_s` limits each of its responses. This
+    raises ClientError, and whatever `send` raises.
     """
     exchange = authenticator.exchange(host)
     message = await blocking(partial(next, exchange))
     handshake = wire.sasl_handshake.SaslHandshakeRequest(mechanism=authenticator.mechanism)
-    offer = await send(handshake, VERSION, left_s())
+    offer = await send(handshake, VERSION, timeout_s)
     if offer.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:
         accepted = " or ".join(offer.mechanisms) or "another one"
         raise refused(
@@ -42,7 +42,7 @@ async def authenticate(
         raise refused("this port has no authentication: set security.protocol to PLAINTEXT or SSL")
     for _ in range(MESSAGES_MAX):
         request = wire.sasl_authenticate.SaslAuthenticateRequest(auth_bytes=message)
-        response = await send(request, VERSION, left_s())
+        response = await send(request, VERSION, timeout_s)
         if response.error_code:
             raise _rejected(authenticator)
         reply = await blocking(partial(_reply, exchange, bytes(response.auth_bytes)))

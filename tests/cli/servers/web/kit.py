@@ -94,7 +94,7 @@ class _Connection:
         await self._inner.open(timeout_s)
         if (authenticator := self._bridge.security.authenticator) is not None:
             send = self._inner.request
-            await authenticate(send, authenticator, self._host, lambda: timeout_s, _at_once)
+            await authenticate(send, authenticator, self._host, timeout_s, _at_once)
 
     async def request(self, request, version, timeout_s, alone=False):
         async def exchange():
