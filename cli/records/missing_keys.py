@@ -16,7 +16,7 @@ from partitions.tools.admin.subjects import follow
 from partitions.tools.target import Target
 
 POLICY_S: Final = 5.0
-"""The longest wait for the topic's cleanup.policy."""
+"""The longest wait for each response about the topic's cleanup.policy."""
 
 
 class MissingKeys:
@@ -45,4 +45,5 @@ class MissingKeys:
             may_ask = permissions.allows(topic, AclOperation.DESCRIBE_CONFIGS)
             return may_ask and await is_compacted(client, topic)
 
-        return bool(ask_briefly(self._target, read, min(POLICY_S, self._target.timeout_s)))
+        check = f"whether {self._topic} needs keys"
+        return bool(ask_briefly(self._target, read, POLICY_S, check))

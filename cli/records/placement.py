@@ -1,14 +1,13 @@
 """Warns if `quorate produce` would send a compacted topic's keys to other partitions than theirs.
 
 Compaction works within a partition, so a value or tombstone in another one replaces nothing. The
-check only advises: if it fails or is slow, the records are sent without it.
+check only advises: if it fails, the records are sent without it.
 """
 
 from __future__ import annotations
 
 import zlib
 from collections.abc import Callable, Coroutine, Iterator
-from concurrent.futures import wait
 from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import islice
@@ -21,6 +20,7 @@ from metadata.cluster.acls import AclOperation
 from partitions.client import (
     NO_RETRY,
     Client,
+    ClientError,
     TopicPartition,
     authorized,
     configs,
@@ -30,11 +30,12 @@ from partitions.client import (
 from partitions.errors import KafkaError
 from partitions.records import HEADER_BYTES, crc_matches, iter_records, parse_header
 from partitions.tools.admin import connecting
-from partitions.tools.target import Target
-from partitions.tools.threads import started
+from partitions.tools.errors import Failed, TimedOut, Unreachable
+from partitions.tools.target import Target, step_s
 
 T = TypeVar("T")
-SAMPLE_S: Final = 0.9
+SAMPLE_S: Final = 1.0
+"""The longest wait for each response while keys are sampled, at the default `--timeout`."""
 PARTITIONS_MAX: Final = 8
 OFFSETS_PER_PARTITION: Final = 200
 KEYS_PER_PARTITION: Final = 16
@@ -47,11 +48,13 @@ _OTHER_PARTITIONERS: Final = {"murmur2_random": murmur2, "fnv1a_random": fnv1a}
 
 @dataclass
 class KeySample:
-    """Some keys of a compacted topic. They can be used while more are still arriving."""
+    """Some keys of a compacted topic."""
 
     topic: str
     partition_count: int = 0
     keys: list[PlacedKey] = field(default_factory=list)
+    errors: list[ClientError] = field(default_factory=list)
+    """The errors of the partitions that could not be read."""
 
     async def collect(self, client: Client) -> None:
         """Read recent keys of a few partitions, unless the topic is not compacted."""
@@ -62,10 +65,10 @@ class KeySample:
             return
         self.partition_count = len(permissions.described[topic].partitions)
         partitions = [TopicPartition(topic, number) for number in range(self.partition_count)]
-        ends = await _offsets(client, partitions, offsets.LATEST)
-        starts = await _offsets(client, list(ends), offsets.EARLIEST)
+        ends = await self._offsets(client, partitions, offsets.LATEST)
+        starts = await self._offsets(client, list(ends), offsets.EARLIEST)
         filled = [each for each, start in starts.items() if start < ends[each]]
-        await client.gather(
+        read = await client.gather(
             {
                 each: self._read(
                     client, each, max(starts[each], ends[each] - OFFSETS_PER_PARTITION)
@@ -73,6 +76,14 @@ class KeySample:
                 for each in filled[:PARTITIONS_MAX]
             }
         )
+        self.errors += [each for each in read.values() if isinstance(each, ClientError)]
+
+    async def _offsets(
+        self, client: Client, partitions: list[TopicPartition], when: int
+    ) -> dict[TopicPartition, int]:
+        found = await offsets.list_offsets(client, dict.fromkeys(partitions, when))
+        self.errors += [each for each in found.values() if isinstance(each, ClientError)]
+        return {each: one.offset for each, one in found.items() if isinstance(one, offsets.Offset)}
 
     async def _read(self, client: Client, partition: TopicPartition, offset: int) -> None:
         fetched = await records.fetch(client, partition, offset)
@@ -123,28 +134,38 @@ def warn_of_partitioner(
 
 
 def _sample(topic: str, target: Target) -> KeySample:
-    """Return the keys that can be read within SAMPLE_S: none, if the user may not read."""
-    sample = KeySample(topic)
-    ask_briefly(target, sample.collect, SAMPLE_S)
+    """Return the keys that can be read: none, if the user may not read."""
+    sample, check = KeySample(topic), f"whether the partitioner fits the keys of {topic}"
+    ask_briefly(target, sample.collect, SAMPLE_S, check)
+    for error in sample.errors:
+        if _note_if_unanswered(connecting.failure(error), f"in all partitions {check}"):
+            break
     return sample
 
 
 def ask_briefly(
-    target: Target, question: Callable[[Client], Coroutine[Any, Any, T]], limit_s: float
+    target: Target, question: Callable[[Client], Coroutine[Any, Any, T]], limit_s: float, check: str
 ) -> T | None:
-    """Return the result of `question`, or None if it fails or takes longer than `limit_s`."""
+    """Return the result of `question`, or None if it fails. Each response may take `limit_s`.
 
-    def ask() -> T:
+    If a broker does not respond, the user is told that `check`, such as "whether ...", is skipped.
+    """
+    try:
         with connecting.connected(target) as client:
             client.retry = NO_RETRY
-            # A broker that hangs must leave time to read from the others.
-            client.timeout_s = limit_s / 2
+            client.timeout_s = step_s(limit_s, target.timeout_s)
             connecting.complete(connecting.greet(client))
             return connecting.complete(question(client))
+    except Failed as error:
+        _note_if_unanswered(error, check)
+        return None
 
-    answer = started(ask)
-    has_answer = wait([answer], limit_s).done and answer.exception() is None
-    return answer.result() if has_answer else None
+
+def _note_if_unanswered(error: Failed, check: str) -> bool:
+    is_unanswered = isinstance(error, TimedOut | Unreachable)
+    if is_unanswered:
+        note(f"quorate: warning: could not check {check}: {error.message}")
+    return is_unanswered
 
 
 async def is_compacted(client: Client, topic: str) -> bool:
@@ -154,13 +175,6 @@ async def is_compacted(client: Client, topic: str) -> bool:
     found = await configs.describe(client, kind, [topic], [_POLICY, _TIERED])
     settings = {name: each.value or "" for name, each in found.get(topic, {}).items()}
     return "compact" in settings.get(_POLICY, "") and settings.get(_TIERED) != "true"
-
-
-async def _offsets(
-    client: Client, partitions: list[TopicPartition], when: int
-) -> dict[TopicPartition, int]:
-    found = await offsets.list_offsets(client, dict.fromkeys(partitions, when))
-    return {each: one.offset for each, one in found.items() if isinstance(one, offsets.Offset)}
 
 
 def _keys_in(batches: memoryview) -> Iterator[bytes]:

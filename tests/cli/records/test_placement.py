@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from zlib import crc32
 
 import pytest
@@ -11,7 +10,7 @@ from confluent_kafka import Producer
 from cli.records import placement
 from cli.records.parsing import Outgoing
 from cli.records.partitioners import fnv1a, murmur2
-from partitions.client import ClientError, TopicPartition, records, topics
+from partitions.client import ClientError, FailureStage, TopicPartition, records, topics
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
 from partitions.tools.target import Target
@@ -24,7 +23,6 @@ TOMBSTONE = Outgoing(b"k", None)
 @pytest.fixture
 def warning(quiet, monkeypatch, capfd):
     broker = Broker(monkeypatch)
-    monkeypatch.setattr(placement, "SAMPLE_S", 60)
 
     def run(key_hash, policy="compact", line=TOMBSTONE, settings=()):
         broker.run(topics.create(broker.client, "users", 3, 1, {"cleanup.policy": policy}))
@@ -77,14 +75,13 @@ def test_a_user_who_may_not_read_can_produce(warning, monkeypatch):
     assert not warning(murmur2)
 
 
-def test_a_sample_that_hangs_is_not_waited_for(monkeypatch):
-    released = threading.Event()
-    monkeypatch.setattr(placement, "SAMPLE_S", 0.01)
-    monkeypatch.setattr(placement.connecting, "connected", lambda target: released.wait())
-    assert list(placement.warn_of_partitioner(iter([TOMBSTONE]), "t", Target((), 60))) == [
-        TOMBSTONE
-    ]
-    released.set()
+@pytest.mark.parametrize("module, name", [(placement, "is_compacted"), (records, "fetch")])
+def test_a_check_that_gets_no_response_says_so(warning, monkeypatch, module, name):
+    async def silent(*_):
+        raise ClientError("no response within 1 s", FailureStage.NO_RESPONSE)
+
+    monkeypatch.setattr(module, name, silent)
+    assert warning(murmur2).count("could not check") == 1
 
 
 @pytest.mark.parametrize(
