@@ -43,7 +43,8 @@ afterwards.
 """
 SILENCE_S: Final = 1.0
 """Lookups by schema id stop waiting for the brokers once these have not answered for this many
-seconds."""
+seconds, and for the round trips of two catch-ups."""
+_SILENCE_TRIPS: Final = 4
 PATIENCE_S: Final = 10.0
 """A request that needs up-to-date schemas fails if `_schemas` cannot be read to its end after
 retrying for this many seconds."""
@@ -80,6 +81,7 @@ class RegistryReader:
         """The registry's writer sets this to the offset of a batch that it has produced to
         `_schemas`. This reader resets it to None when it applies that batch, which proves that the
         batch was committed."""
+        self._round_trip_s: float | None = None
         self._client = client
         self._now_s = client.network.now_s
         self._lock = lock
@@ -103,6 +105,16 @@ class RegistryReader:
         is infinity if the last attempt succeeded, and no new one has begun."""
 
     @property
+    def round_trip_s(self) -> float:
+        """Return the shortest time in which the topic's leader has responded, or 0 at first."""
+        return self._round_trip_s or 0.0
+
+    @property
+    def silence_s(self) -> float:
+        """Return how long a lookup by schema id waits for the brokers."""
+        return SILENCE_S + _SILENCE_TRIPS * self.round_trip_s
+
+    @property
     def may_answer_by_id(self) -> bool:
         """Return whether a lookup by schema id may be answered from memory, without first reading
         the newest records of `_schemas`.
@@ -115,8 +127,8 @@ class RegistryReader:
     @property
     def is_cut_off(self) -> bool:
         """Return whether the brokers count as unreachable, because attempts to read `_schemas` to
-        its end have not succeeded for more than `SILENCE_S` seconds."""
-        return self._now_s() > self._unanswered_s + SILENCE_S
+        its end have not succeeded for more than `silence_s` seconds."""
+        return self._now_s() > self._unanswered_s + self.silence_s
 
     async def current(self, patience_s: float = PATIENCE_S) -> RegistryState:
         """Read `_schemas` to its end, and return the registry's schemas and subjects. They include
@@ -220,8 +232,11 @@ class RegistryReader:
             raise ClientError.of(ErrorCode.INVALID_TOPIC_EXCEPTION, text)
 
     async def _offset(self, which: int) -> int:
+        asked_s = self._now_s()
         found = await offsets.list_offsets(self._client, {self.partition: which}, committed=True)
-        return results(found)[self.partition].offset
+        offset = results(found)[self.partition].offset
+        self._round_trip_s = min(self._round_trip_s or inf, self._now_s() - asked_s)
+        return offset
 
     async def _fetch(self) -> wire.fetch.PartitionData:
         try:

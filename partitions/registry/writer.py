@@ -56,8 +56,7 @@ _TURN_S: Final = 1.0
 others. A fenced instance waits up to this many seconds for the other's change, before it takes
 the id back."""
 _TURN_TRIPS: Final = 8
-_TURN_MAX_S: Final = 5.0
-"""Far from the brokers, it waits for `_TURN_TRIPS` round trips instead, but at most this long."""
+"""Far from the brokers, it waits for this many round trips instead."""
 _POLL_S: Final = 0.02
 _FENCED: Final = frozenset(
     [
@@ -112,8 +111,6 @@ class RegistryWriter:
         risen since, another registry instance has probably written, and so fenced this one."""
         self._served_s = -inf
         """When a change last ended before its deadline."""
-        self._round_trip_s = inf
-        """The shortest time that InitProducerId has taken."""
 
     async def prepare(self) -> None:
         """Find the transaction coordinator before the registry first writes to `_schemas`, or raise
@@ -195,9 +192,7 @@ class RegistryWriter:
         request = wire.init_producer_id.InitProducerIdRequest(
             transactional_id=self._name, transaction_timeout=_TRANSACTION_MS
         )
-        asked_s = self._network.now_s()
         response = await self._client.request(self._home, request, idempotent=True)
-        self._round_trip_s = min(self._round_trip_s, self._network.now_s() - asked_s)
         await self._reader.catch_up()
         self._producer = _Producer(response.producer_id, response.producer_epoch)
         self._changes = self._reader.changes
@@ -313,7 +308,7 @@ class RegistryWriter:
 
     @property
     def _turn_s(self) -> float:
-        return min(max(_TURN_S, _TURN_TRIPS * self._round_trip_s), _TURN_MAX_S)
+        return max(_TURN_S, _TURN_TRIPS * self._reader.round_trip_s)
 
     async def _wait_for_turn(self) -> None:
         """Wait until another registry instance has committed a change to `_schemas`, for at most

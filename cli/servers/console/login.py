@@ -137,7 +137,7 @@ async def _start_session(visit: Visit, user: WebUser, login: OidcLogin | None = 
     session = site.session(user, secret())
     session.oidc = login
     if user.authenticator is not None and user.authenticator.mechanism == TOKENS:
-        with trio.move_on_after(PRINCIPAL_S):
+        with trio.move_on_after(user.with_login(PRINCIPAL_S)):
             session.principal = await principal_of(site.account(user).reader)
     previous = _browser_session(visit)
     if previous is not None and previous.owner == session.owner:

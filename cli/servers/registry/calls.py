@@ -19,7 +19,6 @@ from partitions.client import ClientError
 from partitions.registry import names
 from partitions.registry.changes import LATEST
 from partitions.registry.codes import Code, RegistryRefusal
-from partitions.registry.reader import SILENCE_S
 from partitions.registry.records import NUMBER_MAX, SchemaValue
 from partitions.registry.registry import RegistryInstance
 from partitions.registry.state import RegistryState, StoredSchema, SubjectVersion
@@ -149,7 +148,7 @@ class RegistryCall:
         """
         reader = self.registry.reader
         if not reader.may_answer_by_id:
-            with trio.move_on_after(SILENCE_S):
+            with trio.move_on_after(reader.silence_s):
                 await reader.recent()
         return reader.state
 
@@ -157,7 +156,7 @@ class RegistryCall:
         """Return the current state, or the last known one if the brokers do not respond."""
         reader = self.registry.reader
         if not reader.is_cut_off:
-            with trio.move_on_after(SILENCE_S), suppress(ClientError):
+            with trio.move_on_after(reader.silence_s), suppress(ClientError):
                 await reader.catch_up()
         return reader.state
 

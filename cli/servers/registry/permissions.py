@@ -91,7 +91,7 @@ class SubjectPermissions:
             await _ask(user, asked, known)
         elif asked:
             known.update({each: (known[each][0], now_s + KEPT_S) for each in asked})
-            with trio.move_on_after(SILENCE_S), suppress(ClientError):
+            with trio.move_on_after(user.with_login(SILENCE_S)), suppress(ClientError):
                 await _ask(user, asked, known)
         return [name for name, each in topics.items() if known.get(each, (0,))[0] & need.bits]
 

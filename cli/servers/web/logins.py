@@ -27,7 +27,7 @@ from partitions.tools.target import Target, step_s
 
 CHECKED_S: Final = 60.0
 GREETING_S: Final = 3.0
-"""Authenticating to one broker may take this long before the next broker is tried."""
+"""Each response of a login may take this long before the next broker is tried."""
 USERS_MAX: Final = 1000
 LOGINS_AT_ONCE: Final = 8
 CREDENTIAL_CHARACTERS_MAX: Final = 32 * 1024
@@ -57,6 +57,12 @@ class WebUser:
     """Set when the brokers no longer accept the credentials."""
     reconnects: int = 0
     """How often the user's connections had to end, so that the brokers read its groups again."""
+    login_s: float = 0.0
+    """How long it last took to connect and authenticate to a broker."""
+
+    def with_login(self, limit_s: float) -> float:
+        """Return a time limit for a request that may need a new connection, however far it goes."""
+        return limit_s + 2 * self.login_s
 
 
 def network(target: Target, security: Security | None = None) -> Network:
@@ -224,6 +230,7 @@ class Logins:
         async with self._turns:
             for address in addresses:
                 client = Client(user.network, [address], timeout_s=limit_s, retry=NO_RETRY)
+                began_s = user.network.now_s()
                 try:
                     with closing(client):
                         await client.connect(address)
@@ -233,6 +240,7 @@ class Logins:
                     errors.append(error)
                     user.client.routes.rotate()
                 else:
+                    user.login_s = user.network.now_s() - began_s
                     return True
         raise ClientError.of_all(errors)
 

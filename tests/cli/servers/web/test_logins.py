@@ -5,6 +5,7 @@ from __future__ import annotations
 from base64 import b64encode
 
 import pytest
+import trio
 
 from cli.servers.registry.permissions import RequiredOperations, SubjectPermissions
 from cli.servers.web.logins import CHECKED_S, LoginRefused, Logins
@@ -74,3 +75,19 @@ def test_a_mechanism_without_passwords_is_refused() -> None:
     settings = (("security.protocol", "SASL_PLAINTEXT"), ("sasl.mechanism", "GSSAPI"))
     with pytest.raises(Failed, match="users can log in here with SCRAM"):
         Logins(Target((Address("localhost", 1),), 1.0, settings))
+
+
+async def test_permissions_are_refreshed_where_a_login_takes_long(monkeypatch, autojump_clock):
+    logins, permissions = logins_of(started(SECURE, nodes=1)), SubjectPermissions("_schemas")
+    admin = await logins.log_in("admin", PASSWORDS["admin"])
+    assert await permissions.allowed(admin, RequiredOperations.READ, ["s"])
+    assert admin.login_s > 0
+
+    async def revoked(user, asked, known):
+        await trio.sleep(2.1)
+        known.clear()
+
+    admin.login_s = 1.5
+    monkeypatch.setattr("cli.servers.registry.permissions._ask", revoked)
+    monkeypatch.setattr(admin.network, "now_s", lambda: 1e12)
+    assert not await permissions.allowed(admin, RequiredOperations.READ, ["s"])
