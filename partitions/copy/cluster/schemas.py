@@ -92,8 +92,8 @@ class RegistryHistory:
         each with its position there."""
         found: dict[int | bytes, list[tuple[int, Id]]] = {}
         for position, (schema_id, versions) in enumerate(self.ever.items()):
-            guids = {each.schema.guid for each in versions.values()}
-            for name in (schema_id[1], *guids):
+            own: set[int | bytes] = {each.schema.guid for each in versions.values()}
+            for name in own | {schema_id[1]}:
                 found.setdefault(name, []).append((position, schema_id))
         return found
 
