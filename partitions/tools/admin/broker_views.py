@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple, TypeVar
 
+from metadata.cluster.acls import AclOperation
 from metadata.cluster.feature_levels import STORE_MEMBERS
 from partitions import wire
 from partitions.client import (
@@ -21,6 +22,7 @@ from partitions.client import (
     ClientError,
     Destination,
     FailureStage,
+    authorized,
     configs,
 )
 from partitions.client.errors import unless_lacking
@@ -346,6 +348,8 @@ async def own_settings(
         return {name: each.value or "" for own in found.values() for name, each in own.items()}
 
     try:
+        if not await authorized.on_cluster(client, AclOperation.DESCRIBE_CONFIGS, address):
+            return {}
         return await of(listed) or await of(await brokers(client, address))
     except ClientError as error:
         _raise_if_silent(error)

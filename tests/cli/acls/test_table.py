@@ -9,6 +9,7 @@ import json
 import re
 import tempfile
 from contextlib import ExitStack, chdir, closing
+from fnmatch import fnmatchcase
 from functools import cache, partial
 from pathlib import Path
 from typing import NamedTuple
@@ -32,6 +33,8 @@ class Outcome(NamedTuple):
     state: list[object]
     """What the administrator sees afterwards."""
     err: str
+    denials: set[str]
+    """What the audit log has got."""
 
     @property
     def result(self):
@@ -98,9 +101,11 @@ def attempt(quorate, quiet, monkeypatch, brokers, tmp_path):
             site.prepare(scene.steps)
             of_user.allow(*acls)  # A step may have cleared the cluster.
             go = partial(site.serve, use=scene.serves) if scene.serves else site.command
+            earlier = len(of_user.denials())
             result = go(line, as_user=as_user and of_user is site)
             out = re.sub(scene.varies, "", result.out)
-            return Outcome(result.code, out, state_of(site, scene.check), result.err)
+            state = state_of(site, scene.check)
+            return Outcome(result.code, out, state, result.err, set(of_user.denials()[earlier:]))
 
     return run
 
@@ -127,6 +132,29 @@ def lesser(row: Row, acl: str):
     yield [*rest, included], [acl]
 
 
+def least(row: Row):
+    """Yield sets without several optional ACLs at once, and whether the command works with them."""
+    needs = each_of(row.needs)
+    if len(row.acls) > len(needs) + 1:
+        yield needs, not row.either
+    for acl in each_of(row.either):
+        yield [*needs, acl], True
+
+
+def avoidable_denials(row: Row, outcome: Outcome) -> list[str]:
+    """The refusals on resources that the user may describe, and so can ask about."""
+    pairs = [each.split() for each in row.acls]
+    described = [
+        name for operation, name in pairs if "DESCRIBE" in (operation, INCLUDED.get(operation))
+    ]
+    return sorted(
+        denial
+        for denial in outcome.denials
+        for name in described
+        if fnmatchcase(denial.split()[1].removesuffix(":kafka-cluster"), name)
+    )
+
+
 def marks(row: Row):
     scene = SCENES[row.usage]
     return [pytest.mark.soak] * (not scene.destroys) + [pytest.mark.live] * (not scene.nodes)
@@ -140,6 +168,11 @@ def test_a_command_needs_exactly_its_acls(row, attempt):
         faults.append(f"the administrator fails: {admin}")
     if exact.result != admin.result or any(exact.names(x) > admin.names(x) for x in row.acls):
         faults.append(f"these ACLs are not enough: {exact}\nthe administrator has: {admin}")
+    if avoidable := avoidable_denials(row, exact):
+        faults.append(f"the audit log gets refusals: {avoidable}")
+    for given, works in least(row):
+        if ((found := attempt(row, given)).code == admin.code) != works:
+            faults.append(f"with only {given}, the exit code is unexpected: {found}")
     for acl in row.acls:
         for given, named in lesser(row, acl):
             found = attempt(row, given)
