@@ -70,6 +70,8 @@ def main(profile: Path) -> None:
     with chromium(profile) as browser:
         sign_in(browser, "alice")
         assert teams_shown(browser) == {"payments"}, browser.text()
+        browser("back")  # Keycloak's page redirects to the console again
+        browser.wait_for("Overview", "h1")
         sign_out(browser, alice)
 
         sign_in(browser, "bob")

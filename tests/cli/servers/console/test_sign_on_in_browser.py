@@ -30,7 +30,7 @@ JWT = re.compile(r"eyJ[\w-]+\.eyJ")
 
 @contextmanager
 def real_provider(root, port, redirect_url):
-    """Its log. It is at `localhost`, which for a browser is another site than 127.0.0.1."""
+    """Its process and its log. It is at `localhost`, which for a browser is another site than 127.0.0.1."""
     try:
         folder = npm.install("oidc-provider", "9.16.1")
     except MissingTool as missing:
@@ -44,7 +44,7 @@ def real_provider(root, port, redirect_url):
         try:
             wait_for(lambda: process.poll() or "listens" in log.read_text(), PATIENCE_S, "node")
             assert process.poll() is None, log.read_text()
-            yield log
+            yield process, log
         finally:
             process.terminate()
 
@@ -100,7 +100,7 @@ def test_two_users_see_the_topics_of_their_teams(tmp_path, browser, capfd):
     options += [f"--oidc-client-secret-file={secret}", f"--oidc-redirect-url={redirect_url}"]
     options += ["--oidc-scope=offline_access", "--oidc-parameter=prompt=consent"]
     with (
-        real_provider(tmp_path, provider_port, redirect_url) as provider_log,
+        real_provider(tmp_path, provider_port, redirect_url) as (provider, provider_log),
         broker_of_teams(tmp_path, issuer) as broker,
         serving("-b", broker.closed, *options) as url,
         chromium(tmp_path / "bob") as bobs,
@@ -142,5 +142,11 @@ def test_two_users_see_the_topics_of_their_teams(tmp_path, browser, capfd):
         browser.wait_for("Sign-in")
         bobs.open(f"{url}/topics")
         assert topics_of(bobs) == {"search.events"}
+
+        # During an outage, the open page links to the login.
+        provider.terminate()
+        bobs.wait_for("cannot be refreshed", "#trouble")
+        bobs.click("#trouble a")
+        bobs.wait_for("single sign-on", "#sign-on")
     logs = capfd.readouterr().err + broker.log.read_text()
     assert "Traceback" not in logs and SECRET not in logs and not JWT.search(logs)
