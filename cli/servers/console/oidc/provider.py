@@ -83,6 +83,14 @@ class TokenResponse(msgspec.Struct):
         """Return the access token's claims, unverified, or None if it is not a JWT."""
         return unverified_claims(self.access_token.encode())
 
+    @property
+    def contents(self) -> set[str]:
+        """Return the names of the access token's claims, and `aud=NAME` for each audience."""
+        claims = self.access_claims or {}
+        audience = claims.get("aud", [])
+        audiences = audience if isinstance(audience, list) else [audience]
+        return {*claims, *(f"aud={each}" for each in audiences)}
+
     def lifetime_s(self, wall_ms: int) -> float:
         """Return for how long the access token is valid, or infinity if nothing says so."""
         if self.expires_in is not None and self.expires_in > 0:
@@ -174,7 +182,7 @@ class OpenIdProvider:
         """
         return self._tokens(
             prepare_token_request(
-                "refresh_token", refresh_token=refresh_token, scope=" ".join(scopes)
+                "refresh_token", refresh_token=refresh_token, scope=" ".join(scopes) or None
             )
         )
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 import structlog
@@ -33,7 +34,7 @@ class SessionTokens:
         self._provider, self._now_s, self._wall_ms = provider, clock.now_s, clock.wall_ms
         self._refreshing = threading.Lock()
         """Providers take a second use of a refresh token for theft, and revoke the login."""
-        self._refresh_token = ""
+        self._refresh_token = first.refresh_token or ""
         self._scopes = provider.settings.all_scopes
         self._is_revoked = False
         self._is_refused = False
@@ -86,7 +87,7 @@ class SessionTokens:
         try:
             if self.is_due and not self._is_revoked:
                 asked_s = self._now_s()
-                self._keep(self._provider.refresh(self._refresh_token, self._scopes), asked_s)
+                self._keep(self._next_tokens(), asked_s)
         except GrantRefused as error:
             log.info("the provider has ended a session", reason=str(error))
             self._is_revoked = True
@@ -109,10 +110,32 @@ class SessionTokens:
         except SignOnFailed as error:
             log.warning("cannot revoke the token of a session", reason=str(error))
 
+    def _next_tokens(self) -> TokenResponse:
+        """Refresh with the scopes that were granted.
+
+        Keycloak can grant a scope without naming it, and then leaves that scope's audience and
+        groups out of the next token. So if something is missing, ask again without any scopes,
+        which stands for the whole grant.
+        """
+        tokens = self._exchange(self._scopes)
+        has_unnamed_scopes = not set(self._provider.settings.all_scopes) <= set(self._scopes)
+        lost = self._contents - tokens.contents
+        if has_unnamed_scopes and lost:
+            with suppress(RequestRefused):
+                whole = self._exchange([])
+                if self._contents - whole.contents < lost:
+                    return whole
+        return tokens
+
+    def _exchange(self, scopes: list[str]) -> TokenResponse:
+        tokens = self._provider.refresh(self._refresh_token, scopes)
+        self._refresh_token = tokens.refresh_token or self._refresh_token
+        return tokens
+
     def _keep(self, tokens: TokenResponse, asked_s: float) -> None:
         lifetime_s = tokens.lifetime_s(self._wall_ms())
         self._access_token = tokens.access_token
-        self._refresh_token = tokens.refresh_token or self._refresh_token
+        self._contents = tokens.contents
         self.id_token = tokens.id_token or self.id_token
         self._scopes = tokens.scopes or self._scopes
         self._is_refused = False

@@ -35,6 +35,7 @@ class MockProvider:
         self.failure = None
         """The status and the body of all responses."""
         self.on_request = lambda: None
+        """Runs for each form, and may return the response."""
         self.codes, self.refresh_tokens = {}, {}
         self.issued, self.forms, self.logins = [], [], []
 
@@ -60,7 +61,8 @@ class MockProvider:
         if path == "/keys":
             return 200, self.key_set()
         self.forms.append(form | {"authorization": authorization})
-        self.on_request()
+        if response := self.on_request():
+            return response
         if not self._is_client(authorization, form):
             return 401, {"error": "invalid_client"}
         if path == "/revoke":

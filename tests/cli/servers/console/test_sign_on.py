@@ -417,6 +417,38 @@ async def test_a_refresh_repeats_the_scopes_that_were_granted(scene, visitor):
     ]
 
 
+async def test_a_refresh_keeps_a_scope_that_the_provider_does_not_name(scene, visitor):
+    provider = scene.provider
+    scene.reconfigure(scopes=("kafka",))
+    provider.response_changes = {"scope": "openid profile"}
+    await visitor.log_in()
+
+    def narrow():
+        provider.access_changes = {"aud": "account"} if "scope" in provider.forms[-1] else {}
+
+    provider.on_request = narrow
+    for refreshes in (2, 4):
+        await scene.wait(DUE_S)
+        assert (await visitor.status(), scene.refreshes) == (200, refreshes)
+
+
+@pytest.mark.parametrize("is_refused", [True, False])
+async def test_a_lost_claim_does_not_need_a_refresh_without_scopes(scene, visitor, is_refused):
+    provider = scene.provider
+    provider.response_changes, provider.access_changes = {"scope": "openid"}, {"groups": ["shop"]}
+    await visitor.log_in()
+
+    def require_scopes():
+        has_scopes = "scope" in provider.forms[-1]
+        provider.access_changes = {} if has_scopes else {"aud": "another", "groups": ["shop"]}
+        return (400, {"error": "invalid_request"}) if is_refused and not has_scopes else None
+
+    provider.on_request = require_scopes
+    for refreshes in (2, 3):
+        await scene.wait(DUE_S)
+        assert (await visitor.status(), scene.refreshes) == (200, refreshes)
+
+
 async def test_without_a_lifetime_the_token_tells_when_it_expires(scene, visitor):
     scene.provider.response_changes = {"expires_in": None}
     await visitor.log_in()
@@ -429,7 +461,12 @@ async def test_a_refresh_outlasts_its_request(scene, visitor):
     await visitor.log_in()
     await scene.wait(EXPIRED_S)
     asked, go_on = threading.Event(), threading.Event()
-    scene.provider.on_request = lambda: (asked.set(), go_on.wait(60))
+
+    def hold():
+        asked.set()
+        go_on.wait(60)
+
+    scene.provider.on_request = hold
     async with trio.open_nursery() as nursery:
         nursery.start_soon(visitor.status)
         assert await trio.to_thread.run_sync(asked.wait, 60)
