@@ -30,7 +30,7 @@ JWT = re.compile(r"eyJ[\w-]+\.eyJ")
 
 @contextmanager
 def real_provider(root, port, redirect_url):
-    """Its process and its log. It is at `localhost`, which for a browser is another site than 127.0.0.1."""
+    """Its process and its log. For a browser, its `localhost` is another site than 127.0.0.1."""
     try:
         folder = npm.install("oidc-provider", "9.16.1")
     except MissingTool as missing:
