@@ -152,7 +152,7 @@ async def create(backup: Backup) -> Document:
     """Run one backup cycle, and return a summary of its recovery point."""
     with running.client_of(backup.cluster) as client:
         writer = _Writer(backup, client)
-        progress = running.tell_progress(lambda: running.progress_of(writer.copier))
+        progress = running.tell_progress(writer.copier.sentence)
         done = await running.beside(writer.copier.cycle(), progress)
         return writer.document(done, writer.copier.progress.bytes)
 
@@ -185,7 +185,8 @@ async def follow(
         def sentence() -> str | None:
             behind_s = copier.progress.lag_s(client.network.wall_ms())
             late = f"the backup is {behind_s:.0f} s behind, more than --max-lag"
-            parts = [late if behind_s > lag_s else None, running.progress_of(copier)]
+            step = running.progress_of(copier, client.network.now_s())
+            parts = [late if behind_s > lag_s else None, step]
             return "; ".join(filter(None, parts))
 
         await running.beside(
@@ -357,30 +358,10 @@ async def restore(
             options, credentials=_credentials(cluster), matching=_matching
         )
         work = BackupRestore(_repository(location), client, choice, options)
-        await running.beside(work.prepare(), running.tell_progress(lambda: "reading the backup"))
-        brokers_store, faults = BrokersStore(client, store), list[CopyFault]()
+        await running.beside(work.prepare(), running.tell_progress(work.phase.sentence))
         snapshot = None if store.is_left_out else work.store
-        if snapshot is not None:
-            if not work.is_opening:
-                await brokers_store.check()
-            when = iso(work.plan.description.taken_ms)
-            work.plan.findings.append(notice(FindingKind.STORE_RESTORED, time=when))
-        if dry_run:
-            progress = running.tell_progress(lambda: "checking the settings, quotas and ACLs")
-            await running.beside(work.validate(), progress)
-        else:
-            progress = running.tell_progress(lambda: running.progress_of(work.copier))
-            faults = await running.beside(work.copy(), progress)
-        if not dry_run and not faults:
-
-            def differs(text: str) -> None:
-                work.target.differs(difference(FindingKind.STORE_DIFFERS, store=text))
-
-            if snapshot is not None and not work.is_opening:
-                await brokers_store.load(snapshot, differs)
-            await work.open(
-                partial(brokers_store.enable_auth, snapshot, differs) if snapshot else None
-            )
+        writing = _write(work, BrokersStore(client, store), snapshot, dry_run=dry_run)
+        faults = await running.beside(writing, running.tell_progress(work.copier.sentence))
     plan, description = work.plan, work.written
     is_cut = any(origin.after for origin in plan.origins.values())
     advised = [each.for_cluster(cluster_options) for each in work.findings]
@@ -415,6 +396,33 @@ async def restore(
         "findings": [each.to_json() for each in findings],
     }
     return summary, findings
+
+
+async def _write(
+    work: BackupRestore, store: BrokersStore, snapshot: bytes | None, *, dry_run: bool
+) -> list[CopyFault]:
+    """Carry out a prepared restore, with the key-value store's `snapshot`, and return its
+    faults."""
+
+    def differs(text: str) -> None:
+        work.target.differs(difference(FindingKind.STORE_DIFFERS, store=text))
+
+    if snapshot is not None:
+        if not work.is_opening:
+            work.phase.begin("checking the key-value store")
+            await store.check()
+        when = iso(work.plan.description.taken_ms)
+        work.plan.findings.append(notice(FindingKind.STORE_RESTORED, time=when))
+    if dry_run:
+        await work.validate()
+        return []
+    if faults := await work.copy():
+        return faults
+    if snapshot is not None and not work.is_opening:
+        work.phase.begin(f"loading {len(snapshot) / 1e6:,.1f} MB into the key-value store")
+        await store.load(snapshot, differs)
+    await work.open(partial(store.enable_auth, snapshot, differs) if snapshot else None)
+    return []
 
 
 def _credentials(cluster: Target) -> tuple[str, str] | None:

@@ -20,6 +20,7 @@ from partitions.copy.mirror.following import Mirror, NothingToMirror
 from partitions.copy.mirror.promotion import QUIET_S, Promotion, PromotionOutcome
 from partitions.copy.mirror.status import MirrorStatus, status
 from partitions.copy.model import CopyError, TopicSelection
+from partitions.copy.phases import Phase
 from partitions.tools.admin.connecting import failure, long_running
 from partitions.tools.errors import Failed
 from partitions.tools.target import Target
@@ -132,7 +133,7 @@ async def follow(
                 copy(),
                 stop_at_a_signal(),
                 running.serve_metrics(mirror, metrics),
-                running.tell_progress(lambda: running.progress_of(mirror)),
+                running.tell_progress(lambda: running.progress_of(mirror, target.network.now_s())),
             )
 
 
@@ -170,25 +171,29 @@ async def compare(pair: Pair) -> tuple[MirrorStatus, list[str]]:
     mirror may be about to copy what is new.
     """
     with pair.clients() as (source, target):
-        found = await status(target, source, pair.wanted)
-        if source is not None and found.comparison.texts(CopyVerdict.DIFFERENT):
-            await trio.sleep(QUIET_S)
-            found = await status(target, source, pair.wanted)
+        phase = Phase()
+
+        async def read() -> MirrorStatus:
+            found = await status(target, source, pair.wanted, phase)
+            if source is not None and found.comparison.texts(CopyVerdict.DIFFERENT):
+                await trio.sleep(QUIET_S)
+                found = await status(target, source, pair.wanted, phase)
+            return found
+
+        found = await running.beside(read(), running.tell_progress(phase.sentence))
         return found, found.comparison.texts(CopyVerdict.DIFFERENT)
 
 
 async def promote(
     pair: Pair, *, wait_s: float, force: bool, dry_run: bool, redelivers: bool = False
 ) -> PromotionOutcome:
-    """End the mirroring of the selected topics and open them to producers, printing meanwhile what
-    is being waited for.
+    """End the mirroring of the selected topics and open them to producers, printing meanwhile the
+    present step and what is being waited for.
 
     It waits up to `wait_s` for the copy to equal the source. `force` opens the topics even if it
     does not, and `dry_run` only compares.
     """
     with pair.clients() as (source, target):
         promotion = Promotion(source, target, pair.wanted, redelivers=redelivers)
-        progress = running.tell_progress(
-            lambda: promotion.waits_for and f"waiting: {promotion.waits_for}"
-        )
+        progress = running.tell_progress(promotion.sentence)
         return await running.beside(promotion.run(wait_s, force=force, dry_run=dry_run), progress)

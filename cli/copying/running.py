@@ -29,6 +29,9 @@ T = TypeVar("T")
 
 CLIENT_ID: Final = "quorate-copy"
 PROGRESS_S: Final = 5.0
+USUAL_CYCLE_S: Final = 30.0
+"""After the first cycle, steps other than copying records are only shown if a cycle takes longer
+than this. Otherwise they would fill the log of a process that runs for months."""
 
 
 def run(work: Callable[[], Awaitable[T]]) -> T:
@@ -95,12 +98,15 @@ async def tell_progress(sentence: Callable[[], str | None]) -> None:
             note(f"quorate: {text}")
 
 
-def progress_of(copier: Copier) -> str | None:
-    """Return a progress message for the copier's current cycle, or None if no records are left to
-    copy."""
-    if not (left := sum(copier.progress.left.values())):
+def progress_of(copier: Copier, now_s: float) -> str | None:
+    """Return a progress message for the copier's current cycle, or None if there is no cycle or
+    nothing unusual about it."""
+    progress = copier.progress
+    if progress.cycle_begun_s is None:
         return None
-    return f"{copier.progress.bytes / 1e6:,.1f} MB are copied, and {left:,} offsets are left"
+    is_first = not progress.cycles and not progress.failed_cycles
+    is_long = now_s - progress.cycle_begun_s > USUAL_CYCLE_S
+    return copier.sentence() if is_first or is_long or any(progress.left.values()) else None
 
 
 async def serve_metrics(copier: Copier, address: Address | None) -> None:

@@ -33,7 +33,7 @@ Start reading at `model`, then `copier`.
     in_use      decides which entries must stay, because the target depends on them
     retention   predicts whether retention deletes copied records at once
     pace        limits the bytes per second
-    phases      the name and the count of the step that a long command has reached
+    phases      runs the items of a long step concurrently, and has its name and count
     metrics     the Prometheus metrics of a running copier
     backup/     a backup in an object store, as target and as source
     cluster/    a live cluster, as source and as target

@@ -82,6 +82,12 @@ async def diverged(
     return truncated(comparison.lost_from, common.end)
 
 
+async def have_same_end(source: Read, copy: Read, common: OffsetSpan) -> bool:
+    """Return whether `diverged` would find agreement in its first step, which reads only the last
+    few offsets. That takes little memory, so it can run for many partitions at once."""
+    return common.start >= common.end or await _Comparison(source, copy, common, False).ends_alike()
+
+
 class _Comparison:
     def __init__(self, source: Read, copy: Read, common: OffsetSpan, is_compacted: bool) -> None:
         self.lost_from: int | None = None
@@ -117,6 +123,18 @@ class _Comparison:
                 raise _Unread(CopyFaultCause(CopyFaultKind.TOMBSTONES, self._end, -1, text))
             if len(copied.records) + len(present.records) <= WINDOW_RECORDS_MAX // 4:
                 size *= 4
+
+    async def ends_alike(self) -> bool:
+        """Return whether both logs have records in their last offsets, and the same ones."""
+        start = self._end - FIRST_WINDOW_OFFSETS
+        try:
+            copied = await self._window(self._copy, start, self._end)
+            if copied is None or not copied.records:
+                return False
+            present = await self._window(self._source, start, self._end)
+        except _Unread:
+            return False
+        return present is not None and present.records == copied.records
 
     async def _window(self, read: Read, start: int, end: int) -> _Window | None:
         """Read the digests of the records in an offset range, or return None if there are more than

@@ -34,6 +34,7 @@ from partitions.copy.model import (
     offsets_text,
 )
 from partitions.copy.pace import CopyPace
+from partitions.copy.phases import Phase
 from raftlog.thresholds import threshold
 
 T = TypeVar("T")
@@ -53,6 +54,7 @@ ANEW_MAX: Final = 2
 SKIPS_MAX: Final = 5
 """A partition's first copy skips ahead at most this many times when retention overtakes it. A copy
 that is overtaken more often is too slow, and that is a fault."""
+COPYING: Final = "copying records"
 DELETED_KEYS: Final = "its copy may have deleted keys"
 _CURED_BY_A_NEW_COPY: Final = (
     CopyFaultKind.OVERTAKEN,
@@ -98,6 +100,8 @@ class CopyProgress:
     left: dict[tuple[str, int], int] = field(default_factory=dict)
     """Maps (topic name, partition) to the number of offsets that the current cycle has not copied
     yet."""
+    cycle_begun_s: float | None = None
+    """When the current cycle began, on the network's clock. It is None between cycles."""
 
     def lag_s(self, now_ms: int) -> float:
         """Return how many seconds of data a loss of the source would cost now. Before the first
@@ -157,7 +161,10 @@ class Copier:
         *,
         network: Network,
         bytes_per_second: int | None = None,
+        phase: Phase | None = None,
     ) -> None:
+        self.phase = phase or Phase()
+        """The present step of the cycle. The source and the target should share it."""
         self.progress = CopyProgress(network.wall_ms())
         self.positions: dict[SourcePartition, CopyPosition] = {}
         """The position up to which the target has each partition."""
@@ -183,6 +190,13 @@ class Copier:
         self._last_reads: dict[SourcePartition, int] = {}
         """The number of the last chunk of each partition, to read them in turn."""
 
+    def sentence(self) -> str | None:
+        """Return a text for the user about what the copier is doing, or None before it begins."""
+        if self.phase.name != COPYING:
+            return self.phase.sentence()
+        size, left = self.progress.bytes / 1e6, sum(self.progress.left.values())
+        return f"{COPYING}: {size:,.1f} MB are copied, and {left:,} offsets are left"
+
     async def follow(
         self, interval_s: float, on_cycle: Callable[[CopyCycle | ClientError | CopyError], None]
     ) -> None:
@@ -205,11 +219,14 @@ class Copier:
 
     async def cycle(self) -> CopyCycle:
         """Copy everything that the source has now. Raises ClientError and CopyError."""
+        self.progress.cycle_begun_s = self._network.now_s()
         try:
             done = await self._cycle()
         except (ClientError, CopyError):
             self.progress.failed_cycles += 1
             raise
+        finally:
+            self.progress.cycle_begun_s = None
         self._faults, self._purges = [], []
         self.progress.cycles += 1
         lasting = [
@@ -489,6 +506,7 @@ class Copier:
             queue = sorted(unread, key=lambda p: (topic_bytes[p.topic_id], self._last_reads[p]))
             chosen = {p: tasks[p] for p in queue[:READ_PARTITIONS]}
             await self._check({p: t for p, t in chosen.items() if p not in chunks}, tasks)
+            self.phase.begin(COPYING)
             reading = self._read({p: t for p, t in chosen.items() if p in tasks})
             read, failed = await self._both(reading, self._write(chunks, tasks))
             self._written(chunks, failed, tasks, description)

@@ -1,6 +1,17 @@
-"""Lets long work say what it is doing, for a command that shows that from time to time."""
+"""Lets long work say what it is doing, for a command that shows that from time to time, and runs
+the items of one step concurrently."""
 
 from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Collection
+from typing import TypeVar
+
+from partitions.client import Client, ClientError
+from partitions.client.pipeline import IN_FLIGHT_MAX
+from partitions.copy.model import CopyError
+
+K = TypeVar("K")
+T = TypeVar("T")
 
 
 class Phase:
@@ -29,3 +40,35 @@ class Phase:
         if self.total is None:
             return f"{self.name}: {self.done:,} so far"
         return f"{self.name}: {self.done:,} of {self.total:,}"
+
+
+async def for_each(
+    client: Client,
+    items: Collection[K],
+    work: Callable[[K], Awaitable[T]],
+    phase: Phase | None = None,
+    *,
+    at_once: int = IN_FLIGHT_MAX,
+) -> list[T]:
+    """Call `work` for the items concurrently, count each in `phase`, and return the results in
+    order.
+
+    After a ClientError or CopyError no further call begins. It is raised when the others have
+    ended.
+    """
+
+    async def counted(item: K) -> T | CopyError:
+        try:
+            result = await work(item)
+        except CopyError as error:
+            return error
+        if phase is not None:
+            phase.advance()
+        return result
+
+    works, found = dict(enumerate(map(counted, items))), []
+    for result in (await client.gather(works, at_once=at_once, until_error=True)).values():
+        if isinstance(result, ClientError | CopyError):
+            raise result
+        found.append(result)
+    return found

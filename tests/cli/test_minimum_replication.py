@@ -95,8 +95,8 @@ def test_a_copy_gets_the_targets_minimum_unless_a_factor_is_named(site):
         target = ClusterTarget(site.client, replication_factor=factor)
         defaults, brokers = site.run(target.defaults())
         assert "retention.ms" in defaults
-        cause = site.run(target.create(source, replace(topic, name=name), defaults, brokers))
-        assert (BELOW in str(cause)) == (name == "refused")
+        causes = site.run(target.create(source, [replace(topic, name=name)], defaults, brokers))
+        assert (BELOW in str(causes)) == (name == "refused")
     assert factors(site) == {"old": 1, "raised": 3}
     left_out = []
     assert settings.accepted(source.settings, broker_definition, (), left_out.append) == {}

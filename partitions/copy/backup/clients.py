@@ -16,7 +16,7 @@ from partitions.copy.backup.plan import RestorePlan
 from partitions.copy.cluster import copy_states, delay_topics, describing
 from partitions.copy.cluster.groups import positions_of
 from partitions.copy.findings import CopyFinding, FindingKind, notice, some_of
-from partitions.copy.model import CopiedGroup, CopyRefused, pages
+from partitions.copy.model import CopiedGroup, CopyRefused
 from partitions.errors import ErrorCode
 
 Matching = Callable[[str, Collection[str]], Collection[str]]
@@ -37,12 +37,14 @@ async def groups_to_restore(
     """
     topics = {topic.id: topic for topic in plan.description.topics}
     live = await _with_members(client, [g.name for g in plan.description.groups if g.offsets])
+    active = [group for group in plan.description.groups if group.name in live and present]
+    positions = results(await client.gather({g.name: positions_of(client, g) for g in active}))
     groups, obstacles = [], dict[str, set[str]]()
     for group in plan.description.groups:
         if group.name not in live:
             groups.append(group)
             continue
-        written = await positions_of(client, group) if present else {}
+        written = positions.get(group.name, {})
         lacking = {
             each.topic_id
             for each in group.offsets
@@ -70,18 +72,14 @@ async def groups_to_restore(
 
 
 async def _with_members(client: Client, names: list[str]) -> dict[str, descriptions.DescribedGroup]:
-    async def describe(name: str) -> descriptions.DescribedGroup | None:
-        try:
-            return await descriptions.describe(client, name)
-        except ClientError as error:
-            if error.code is not ErrorCode.GROUP_AUTHORIZATION_FAILED:
-                raise
-            return None  # Its offsets are refused too, which is named as a difference.
-
     found: dict[str, descriptions.DescribedGroup] = {}
-    for some in pages(names):
-        described = results(await client.gather({name: describe(name) for name in some}))
-        found |= {name: group for name, group in described.items() if group and group.members}
+    for name, group in (await descriptions.describe_all(client, names)).items():
+        if isinstance(group, ClientError):
+            # The offsets of a denied group are refused too, which is named as a difference.
+            if group.code is not ErrorCode.GROUP_AUTHORIZATION_FAILED:
+                raise group
+        elif group and group.members:
+            found[name] = group
     return found
 
 

@@ -58,6 +58,7 @@ from partitions.copy.model import (
     Exists,
     SourceTopic,
 )
+from partitions.copy.phases import Phase
 from partitions.copy.retention import KEEP_EVERYTHING, config_of
 from partitions.registry.state import RegistryState
 
@@ -124,6 +125,7 @@ class BackupRestore:
         self.is_opening = False
         """True if an earlier attempt at this restore has written all data, and was interrupted in
         its last step, which opens the topics to producers."""
+        self.phase = Phase()
         self._repository = repository
         self._client = client
         self._choice = choice
@@ -178,9 +180,11 @@ class BackupRestore:
 
     async def prepare(self) -> None:
         """Plan the restore, and check it against the cluster without changing anything there."""
+        self.phase.begin("reading the target's topics")
         await imports.require(self._client)
         listed = await ClusterTarget(self._client).existing()
         present = {name: own for name, (_, own) in listed.items()}
+        self.phase.begin("reading the backup")
         await self._make_plan(self._begun_with(await point_keys(self._repository), present))
         plan, choice = self.plan, self._choice
         self._saved = SavedSchemas(self._repository, plan, choice)
@@ -189,9 +193,12 @@ class BackupRestore:
         name = await registry_topic.name_in_target(self._client, plan.description.registry)
         self._registry_name = name
         defaults, brokers = await self.target.defaults()
-        topics = self._with_delay_topics(
-            [await self._with_settings(topic, defaults) for topic in plan.description.topics]
-        )
+        self.phase.begin("checking the retention of topics", len(plan.description.topics))
+        topics = []
+        for topic in plan.description.topics:
+            topics.append(await self._with_settings(topic, defaults))
+            self.phase.advance()
+        topics = self._with_delay_topics(topics)
         # The registry's topic is copied like any other only if it is restored whole, under its own
         # name, and nothing is in its way. Otherwise its schemas are merged into the cluster's
         # registry.
@@ -203,8 +210,10 @@ class BackupRestore:
         plan.description = replace(plan.description, topics=topics, registry=name)
         self._closed = self._not_opened(topics, present)
         self._check_names(self._closed, present)
+        self.phase.begin(f"looking for members of {len(plan.description.groups):,} groups")
         await self._look_at_clients(present)
         if merges and not self.is_opening:
+            self.phase.begin("reading the schemas")
             if name in present:
                 self._registry = await schemas.read_registry(self._client, name)
             await self._plan_schemas(topics, whole=own)
@@ -219,7 +228,11 @@ class BackupRestore:
         )
         rate = self._options.bytes_per_second
         self.copier = Copier(
-            source, self.target, network=self._client.network, bytes_per_second=rate
+            source,
+            self.target,
+            network=self._client.network,
+            bytes_per_second=rate,
+            phase=self.phase,
         )
 
     async def validate(self) -> None:
@@ -238,6 +251,7 @@ class BackupRestore:
         to producers.
         """
         if self._adds_schemas:
+            self.phase.begin(f"adding {len(self.additions.versions):,} versions of schemas")
             await schemas.add(
                 self._client, self.additions, self._schema_differs, self._registry_name
             )
@@ -323,6 +337,7 @@ class BackupRestore:
             replication_factor=options.replication_factor,
             acting={*options.acting, *options.settings},
             restore=copy_states.RestoreScope(point_ms, choice.time_ms, choice.all_records),
+            phase=self.phase,
         )
 
     def _begun_with(self, keys: PackedList[str], present: Mapping[str, Entries]) -> PackedList[str]:
@@ -465,15 +480,14 @@ class BackupRestore:
         self.replicas = {
             topic.name: target.replicas_of(topic, brokers) for topic in description.topics
         }
-        for topic in description.topics:
-            # A topic can only be tiered after the cluster's URL has come back.
-            needs_url = URL in acting and URL in description.settings
-            if topic.name not in present and not needs_url:
-                cause = await target.create(
-                    description, topic, defaults, brokers, validate_only=True
-                )
-                if cause:
-                    raise CopyRefused(f"{topic.name}: {cause.text}")
+        # A topic can only be tiered after the cluster's URL has come back.
+        if URL in acting and URL in description.settings:
+            return
+        absent = [topic for topic in description.topics if topic.name not in present]
+        causes = await target.create(description, absent, defaults, brokers, validate_only=True)
+        for topic in absent:
+            if topic.name in causes:
+                raise CopyRefused(f"{topic.name}: {causes[topic.name].text}")
 
     # --- credentials and the store
 

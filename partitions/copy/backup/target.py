@@ -30,6 +30,7 @@ from partitions.copy.model import (
     SourcePartition,
     offsets_text,
 )
+from partitions.copy.phases import Phase
 from partitions.records import imported, split_batches
 
 
@@ -50,6 +51,7 @@ class BackupTarget:
         store: ReadStore = no_store,
         is_full: bool = False,
     ) -> None:
+        self.phase = Phase()
         self.cycles = BackupCycles(repository)
         self.is_full = is_full
         """While this is True (`--full`), the partitions' existing copies in the backup are ignored,
@@ -92,6 +94,7 @@ class BackupTarget:
         from its start, into a new folder.
         """
         cycles, now_ms = self.cycles, self._repository.network.wall_ms()
+        self.phase.begin("checking the last recovery point")
         await cycles.claim(description.cluster_id)
         if cycles.has_lost_objects:
             positions.clear()
@@ -127,6 +130,7 @@ class BackupTarget:
         async def choose(
             partition: SourcePartition, span: OffsetSpan | None
         ) -> CopyPosition | None:
+            self.phase.advance()
             known = [_with_sane_time(own[partition], now_ms) for own in offers if partition in own]
             usable = [at for at in known if self._is_usable(partition, at, span, lowest)]
             best = max(usable, key=lambda at: (at.generation, at.offset, at.since_ms), default=None)
@@ -137,6 +141,7 @@ class BackupTarget:
                 return await self._resumed(partition, best, span)
             return first._replace(generation=anew)
 
+        self.phase.begin("finding the ends of the saved partitions", len(spans))
         chosen = await self._repository.each(partial(choose, *each) for each in spans.items())
         positions.clear()
         positions |= {partition: at for partition, at in zip(spans, chosen, strict=True) if at}
@@ -275,7 +280,9 @@ class BackupTarget:
     ) -> None:
         """Complete a backup cycle: store the SCRAM users and a snapshot of the key-value store, and
         then write the new recovery point."""
+        self.phase.begin("reading the key-value store")
         cycles, store = self.cycles, await self._store()
+        self.phase.begin(f"writing the recovery point of {len(description.topics):,} topics")
         self.store_failed = store.has_failed
         if store.omitted:
             denied = [*description.denied, *[store.omitted] * store.has_failed]

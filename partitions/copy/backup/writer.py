@@ -49,7 +49,10 @@ class BackupWriter(Copier):
         network: Network,
         bytes_per_second: int | None = None,
     ) -> None:
-        super().__init__(source, target, network=network, bytes_per_second=bytes_per_second)
+        super().__init__(
+            source, target, network=network, bytes_per_second=bytes_per_second, phase=source.phase
+        )
+        target.phase = source.phase
         self.target = target
         self._cluster = source
         self._cluster_id = cluster_id
@@ -93,6 +96,7 @@ class BackupWriter(Copier):
         return await self._attempt()
 
     async def _attempt(self) -> CopyCycle:
+        self.phase.begin("reading the backup")
         await self.target.cycles.announce(await self._cluster_id())
         if point := self.target.cycles.point:
             self._cluster.expect(point.description.groups)

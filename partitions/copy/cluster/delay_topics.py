@@ -15,7 +15,8 @@ from msgspec.structs import replace
 from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from partitions.client import Client, ClientError, TopicPartition, configs, delays, imports
 from partitions.copy.findings import CopyFinding, FindingKind, command, difference
-from partitions.copy.model import CopyUnavailable, DelayState, SourceTopic, pages
+from partitions.copy.model import CopyUnavailable, DelayState, SourceTopic
+from partitions.copy.phases import for_each
 from partitions.errors import ErrorCode
 
 Exported = Mapping[TopicPartition, bytes | ClientError]
@@ -31,12 +32,8 @@ async def with_states(
     `ids` are the ids of all topics in the cluster.
     """
     known = {partition: data for partition, data in before.items() if isinstance(data, bytes)}
-    busy = set()
-    for some in pages(known):
-        said = await client.gather(
-            {partition: delays.describe(client, *partition) for partition in some}
-        )
-        busy |= {p for p, own in said.items() if isinstance(own, ClientError) or own.overdue}
+    said = await client.gather({p: delays.describe(client, *p) for p in known})
+    busy = {p for p, own in said.items() if isinstance(own, ClientError) or own.overdue}
     after = await delays.export_state(client, list(known))
     # If a partition was delivering meanwhile, the target topic's copy may have records that the
     # state does not count as delivered. Those may be delivered twice.
@@ -80,17 +77,21 @@ async def open_topics(
     One request opens a delay topic and sets its target, so an interruption cannot leave it without
     one. Returns a warning for each delay topic whose target was refused.
     """
-    names, refused = list(names), []
-    for name in filter(targets.__contains__, names):
+
+    async def bind(name: str) -> CopyFinding | None:
         change = {imports.SOURCE: None, DELAY_TARGET: targets[name]}
         try:
             await configs.alter(client, configs.ConfigOwnerType.TOPIC, {name: change})
         except ClientError as error:
             if error.retriable or error.unknown:
                 raise
-            refused.append(unbound(name, targets[name], error.reason))
+            return unbound(name, targets[name], error.reason)
+        return None
+
+    names = list(names)
+    refused = await for_each(client, [name for name in names if name in targets], bind)
     await imports.open_topics(client, names)
-    return refused
+    return [finding for finding in refused if finding is not None]
 
 
 def unbound(delay_topic: str, target: str, why: str) -> CopyFinding:

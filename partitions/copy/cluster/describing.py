@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from hashlib import sha256
-from typing import Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
@@ -33,6 +33,7 @@ from partitions.client import users as credentials
 from partitions.client.acls import describe_request
 from partitions.client.configs import ConfigOwnerType
 from partitions.client.groups import descriptions, progress
+from partitions.client.pipeline import IN_FLIGHT_MAX
 from partitions.copy.cluster import delay_topics
 from partitions.copy.cluster.registry_topic import RegistryFinder
 from partitions.copy.model import (
@@ -51,6 +52,7 @@ from partitions.copy.model import (
     missing_groups_fault,
     pages,
 )
+from partitions.copy.phases import Phase, for_each
 from partitions.errors import ErrorCode
 from partitions.internal_topics import CONSUMER_OFFSETS
 
@@ -76,6 +78,8 @@ _ANY_NAME: Final = "quorate-copy-any-name"
 """No ACL is expected to name this topic or group, so a request for it shows what the user may do by
 default."""
 _TOPIC_RESOURCE: Final = 2
+_GROUPS_PER_STEP: Final = 1000
+_PAGES_AT_ONCE: Final = 4
 _SECRET: Final = "the secret setting"
 _NO_EXPORT: Final = "the cluster cannot export them"
 """Like _SECRET, words in the messages about what a backup could not include. Backups store only the
@@ -100,18 +104,24 @@ async def describe_cluster(
     finder: RegistryFinder | None = None,
     known: Iterable[CopiedGroup] = (),
     waits_for_groups: bool = True,
+    phase: Phase | None = None,
+    role: str = "source",
 ) -> ClusterDescription:
     """Describe the cluster's current state, with the topics that `wanted` selects.
 
     A caller that describes repeatedly should reuse one `finder`, and pass the groups of the last
     description as `known`. If that had missing groups, it need not wait for them again.
+    `role` is the word for the cluster in the names of the steps in `phase`.
     """
+    phase = phase or Phase()
+    phase.begin(f"reading the {role}'s groups")
     # The order matters: group offsets and delay states, then the partitions' end offsets, and the
     # end of the schemas last. Each then only refers to data that lies within the ends which are
     # read after it.
     before, positions, denied, missing = await group_positions(
-        client, known, waits=waits_for_groups
+        client, known, waits=waits_for_groups, phase=phase
     )
+    phase.begin(f"reading the {role}'s topics")
     registry = await (finder or RegistryFinder(client)).name(before)
 
     def is_chosen(name: str) -> bool:
@@ -120,7 +130,9 @@ async def describe_cluster(
         return wanted(name)
 
     listed = _topics_of(before, lambda name: name != registry and is_chosen(name))
-    entries = await _topic_settings(client, listed)
+    phase.total = len(listed)
+    entries = await _topic_settings(client, listed, phase)
+    phase.begin(f"reading the offsets of the {role}'s {len(listed):,} topics")
     waiting = {n: listed[n] for n, own in entries.items() if delay_target(own)}
     states = await delays.export_state(client, _partitions_of(waiting))
     taken_ms = client.network.wall_ms()
@@ -148,6 +160,7 @@ async def describe_cluster(
         missing_groups=missing,
         registry=registry,
     )
+    phase.begin(f"reading the {role}'s settings, users, ACLs and quotas")
     found = await with_entries(client, found, with_users=with_users)
     return await _with_doubts(client, found, wanted, sees_groups=bool(positions))
 
@@ -157,31 +170,32 @@ async def with_entries(
 ) -> ClusterDescription:
     """Read the cluster's current settings, ACLs, quotas and users, and return the description
     `found` with these filled in."""
-    omitted, unseen = list(found.omitted), []
-
-    async def read(subject: CopySubject, work: Awaitable[T]) -> T | None:
-        if (result := await _optional(work, NOT_READ[subject], omitted)) is None:
-            unseen.append(subject)
-        return result
-
-    settings = await read(CopySubject.SETTING, cluster_settings(client)) or {}
-    omitted += [f"{_SECRET} {k} cannot be read" for k, v in settings.items() if v is None]
-    users = await read(CopySubject.USER, _users(client, omitted, with_users))
-    acls = await read(CopySubject.ACL, list_acls(client))
-    limits = await read(CopySubject.QUOTA, quotas(client))
-    of_groups = await read(CopySubject.GROUP_SETTING, group_settings(client))
+    said: dict[CopySubject, list[str]] = {subject: [] for subject in CopySubject}
+    reads: dict[CopySubject, Awaitable[Any]] = {
+        CopySubject.SETTING: cluster_settings(client),
+        CopySubject.USER: _users(client, said[CopySubject.USER], with_users),
+        CopySubject.ACL: list_acls(client),
+        CopySubject.QUOTA: quotas(client),
+        CopySubject.GROUP_SETTING: group_settings(client),
+    }
+    works = {key: _optional(work, NOT_READ[key], said[key]) for key, work in reads.items()}
+    read = results(await client.gather(works))
+    settings = read[CopySubject.SETTING] or {}
+    secrets = [key for key, value in settings.items() if value is None]
+    said[CopySubject.SETTING] += [f"{_SECRET} {key} cannot be read" for key in secrets]
+    omitted = [*found.omitted, *[text for subject in reads for text in said[subject]]]
     groups = {each.name: replace(each, settings={}) for each in found.groups if each.offsets}
-    for name, own in (of_groups or {}).items():
+    for name, own in (read[CopySubject.GROUP_SETTING] or {}).items():
         groups[name] = replace(groups.get(name, CopiedGroup(name)), settings=own)
     return replace(
         found,
         groups=[groups[name] for name in sorted(groups)],
-        acls=acls or [],
-        quotas=limits or [],
+        acls=read[CopySubject.ACL] or [],
+        quotas=read[CopySubject.QUOTA] or [],
         settings={key: value for key, value in settings.items() if value is not None},
-        users=users or [],
+        users=read[CopySubject.USER] or [],
         omitted=list(dict.fromkeys(omitted)),
-        unseen=unseen,
+        unseen=[subject for subject in reads if read[subject] is None],
     )
 
 
@@ -225,13 +239,16 @@ async def latest_metadata(client: Client) -> wire.metadata.MetadataResponse:
     """Fetch the metadata of all topics, from the controller if that is a broker, because other
     brokers may not know the newest topics yet."""
 
-    async def attempt() -> wire.metadata.MetadataResponse:
-        to: Destination = ANY
-        brokers = await client.brokers()
+    async def controllers() -> list[int]:
         with suppress(ClientError):
             quorum = await cluster.describe_quorum(client)
-            leaders = [p.leader_id for t in quorum.topics for p in t.partitions if not p.error_code]
-            to = NodeDestination(leaders[0]) if leaders and leaders[0] in brokers else ANY
+            return [p.leader_id for t in quorum.topics for p in t.partitions if not p.error_code]
+        return []
+
+    async def attempt() -> wire.metadata.MetadataResponse:
+        works: list[Coroutine[Any, Any, Collection[int]]] = [client.brokers(), controllers()]
+        brokers, leaders = results(await client.gather(dict(enumerate(works)))).values()
+        to: Destination = next((NodeDestination(n) for n in leaders if n in brokers), ANY)
         request = wire.metadata.MetadataRequest(topics=None, allow_auto_topic_creation=False)
         response = await client.send(to, request, version=range(4, 14))
         if response.error_code:
@@ -246,11 +263,8 @@ async def hidden(client: Client, names: Iterable[str]) -> list[str]:
     """Return the topics among `names` that this user may not describe, whether or not they
     exist."""
     denied = ErrorCode.TOPIC_AUTHORIZATION_FAILED
-    found = []
-    for some in pages(sorted(names)):
-        answered = (await client.metadata(some)).topics
-        found += [topic.name for topic in answered if topic.name and topic.error_code == denied]
-    return found
+    answers = await for_each(client, pages(sorted(names)), client.metadata, at_once=_PAGES_AT_ONCE)
+    return [t.name for each in answers for t in each.topics if t.name and t.error_code == denied]
 
 
 async def _hide_topics(
@@ -335,7 +349,7 @@ def _topic(
 
 
 async def described(
-    client: Client, kind: ConfigOwnerType, names: Iterable[str]
+    client: Client, kind: ConfigOwnerType, names: Iterable[str], phase: Phase | None = None
 ) -> dict[str, Entries]:
     """Return all settings of the named resources, by name.
 
@@ -345,7 +359,8 @@ async def described(
     found: dict[str, Entries] = {}
     denied = ErrorCode.TOPIC_AUTHORIZATION_FAILED
     accept, schema = [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, denied], wire.describe_configs
-    for some in pages(names):
+
+    async def read(some: list[str]) -> dict[str, Entries]:
         resources = [
             schema.DescribeConfigsResource(
                 resource_type=kind, resource_name=name, configuration_keys=None
@@ -353,9 +368,17 @@ async def described(
             for name in some
         ]
         request = schema.DescribeConfigsRequest(resources=resources)
-        for result in (await client.request(ANY, request, accept=accept)).results:
-            if result.error_code != denied:
-                found[result.resource_name] = {each.name: each for each in result.configs}
+        response = await client.request(ANY, request, accept=accept)
+        if phase is not None:
+            phase.advance(len(some))
+        return {
+            result.resource_name: {each.name: each for each in result.configs}
+            for result in response.results
+            if result.error_code != denied
+        }
+
+    for page in await for_each(client, pages(names), read, at_once=_PAGES_AT_ONCE):
+        found |= page
     if kind is ConfigOwnerType.TOPIC and (unknown := [n for n in found if not found[n]]):
         if any(topic.name in unknown for topic in (await latest_metadata(client)).topics):
             client.routes.rotate()
@@ -366,8 +389,15 @@ async def described(
     return found
 
 
-async def _topic_settings(client: Client, topics: Mapping[str, Listed]) -> dict[str, Entries]:
-    return await client.retrying(lambda: described(client, ConfigOwnerType.TOPIC, topics))
+async def _topic_settings(
+    client: Client, topics: Mapping[str, Listed], phase: Phase | None = None
+) -> dict[str, Entries]:
+    async def attempt() -> dict[str, Entries]:
+        if phase is not None:
+            phase.done = 0
+        return await described(client, ConfigOwnerType.TOPIC, topics, phase)
+
+    return await client.retrying(attempt)
 
 
 def delay_target(entries: Entries) -> str:
@@ -437,6 +467,7 @@ async def group_positions(
     stable_in: Sequence[TopicPartition] = (),
     *,
     waits: bool = True,
+    phase: Phase | None = None,
 ) -> GroupPositions:
     """Read the offsets of all groups whose coordinators answer, as `positions_by_name` does. With
     `waits`, the coordinators have the client's timeout for that.
@@ -460,28 +491,40 @@ async def group_positions(
     found: _Positions = {}
     denied: list[str] = []
     missing: list[str] = []
-    for some in pages(kinds.items()):
+    phase = phase or Phase()
+    phase.total = len(kinds)
+    consumer_groups = [key for key in kinds.items() if not key[1]]
+    share_groups = [key for key in kinds.items() if key[1]]
+    for some in [*pages(consumer_groups, _GROUPS_PER_STEP), *pages(share_groups, IN_FLIGHT_MAX)]:
         asking = client if waits and is_complete else brief
-        works = {
-            key: _optional(
-                positions_by_name(asking, *key, stable_in),
-                f"this user may not read the group {key[0]}: it needs DESCRIBE on it",
-                denied,
-            )
-            for key in some
-        }
-        for key, own in (await client.gather(works)).items():
-            if isinstance(own, ClientError):
-                if not own.retriable:
-                    raise own
+        for key, own in (await _positions_of_all(asking, some, stable_in)).items():
+            if not isinstance(own, ClientError):
+                if own:
+                    found[key] = own
+            elif own.code in _DENIED:
+                denied.append(f"this user may not read the group {key[0]}: it needs DESCRIBE on it")
+            elif own.retriable:
                 missing.append(key[0])
                 is_complete = False
-            elif own:
-                found[key] = own
+            elif own.code not in (*_ABSENT, ErrorCode.GROUP_ID_NOT_FOUND):
+                raise own
+        phase.advance(len(some))
     if is_complete:
         return GroupPositions(before, found, sorted(denied), None)
     denied.append(str(missing_groups_fault(missing)))
     return GroupPositions(before, found, sorted(denied), sorted(missing))
+
+
+async def _positions_of_all(
+    client: Client, groups: list[tuple[str, bool]], stable_in: Sequence[TopicPartition]
+) -> dict[tuple[str, bool], dict[TopicPartition, progress.GroupPosition] | ClientError]:
+    """Read the offsets of groups of one kind, in shared requests where one step is enough."""
+    if stable_in or any(is_share for _, is_share in groups):
+        works = {key: positions_by_name(client, *key, stable_in) for key in groups}
+        return await client.gather(works)
+    kinds = {name: descriptions.GroupProtocol.CLASSIC for name, _ in groups}
+    found = await progress.positions_of_all(client, kinds)
+    return {(name, False): own for name, own in found.items()}
 
 
 async def positions_by_name(
@@ -591,10 +634,7 @@ async def _with_later_lags(
         for partition, at in by_partition.items():
             if at.lag is not None and at.offset + at.lag < watermarks.get(partition, 0):
                 doubtful.setdefault(name, []).append(partition)
-    found = dict(positions)
-    for some in pages(doubtful):
-        found |= results(await client.gather({(name, True): read_again(name) for name in some}))
-    return found
+    return positions | results(await client.gather({(n, True): read_again(n) for n in doubtful}))
 
 
 def _groups_in(

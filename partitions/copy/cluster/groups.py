@@ -12,7 +12,6 @@ from partitions.client import (
     CoordinatorDestination,
     TopicPartition,
     offsets,
-    results,
 )
 from partitions.client.groups import progress, resets
 from partitions.client.groups.descriptions import GroupProtocol
@@ -21,7 +20,8 @@ from partitions.copy import refusals
 from partitions.copy.cluster.security import refusal
 from partitions.copy.cluster.state import StateWriter
 from partitions.copy.findings import FindingKind, difference
-from partitions.copy.model import CopiedGroup, CopiedOffset, pages
+from partitions.copy.model import CopiedGroup, CopiedOffset
+from partitions.copy.phases import Phase, for_each
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
 
@@ -92,8 +92,9 @@ class GroupWriter:
     """Commits the group offsets that a target cluster lacks. Existing offsets are kept, and
     reported if they differ."""
 
-    def __init__(self, client: Client, state: StateWriter) -> None:
+    def __init__(self, client: Client, state: StateWriter, phase: Phase) -> None:
         self._client = client
+        self._phase = phase
         self._state = state
         self._written: dict[str, Offsets] = {}
 
@@ -107,14 +108,12 @@ class GroupWriter:
         call."""
         self._written = {g.name: self._written.get(g.name, {}) for g, _ in groups}
         changed = [(group, own) for group, own in groups if own != self._written[group.name]]
-        for some in pages(changed):
-            works = {
-                group.name: self._state.attempt(
-                    refusals.of_offsets(group.name), self._write(group, own)
-                )
-                for group, own in some
-            }
-            results(await self._client.gather(works))
+
+        async def write(item: tuple[CopiedGroup, Offsets]) -> None:
+            await self._state.attempt(refusals.of_offsets(item[0].name), self._write(*item))
+
+        self._phase.begin("writing the offsets of groups", len(changed))
+        await for_each(self._client, changed, write, self._phase)
 
     async def _write(self, group: CopiedGroup, wanted: Offsets) -> None:
         await self._update(group, wanted)

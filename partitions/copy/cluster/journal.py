@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import Final
 
 from msgspec import MsgspecError, json
@@ -33,6 +34,7 @@ from partitions.client import (
 from partitions.copy.batches import whole
 from partitions.copy.cluster.describing import hidden, latest_metadata
 from partitions.copy.model import JOURNAL, CopyUnavailable, pages
+from partitions.copy.phases import for_each
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch, iter_records, split_batches
 
@@ -93,6 +95,7 @@ DENIED: Final = (
 )
 REPLICAS: Final = 3
 _PARTITION: Final = TopicPartition(JOURNAL, 0)
+_READ_BYTES: Final = 1024 * 1024
 _SETTINGS: Final = {
     "cleanup.policy": "compact",
     "message.timestamp.type": "LogAppendTime",
@@ -201,7 +204,10 @@ class MirrorJournal:
         if not start <= known <= end:
             self._offset, self._sections = start, {}
         while (before := self._offset) < end:
-            fetched = await records.fetch(self._client, _PARTITION, before, wait_ms=500)
+            fetch = partial(records.fetch, self._client, _PARTITION, before, max_bytes=_READ_BYTES)
+            fetched = await fetch()
+            if not fetched.records:  # A fetch that may wait cannot overlap with others.
+                fetched = await fetch(wait_ms=500)
             for header, batch in split_batches(whole(fetched.records or b"")):
                 if header.next_offset <= self._offset:
                     continue
@@ -224,12 +230,17 @@ class MirrorJournal:
             for key, value in changes.items()
             if known.get(key) != value
         ]
-        for some in pages(written):
+        if not written:
+            return
+
+        async def write(some: list[Record]) -> None:
             if not self.is_denied:
                 with self._unless_denied():
                     await self._append(some)
             for record in some:
                 self._apply(record)
+
+        await for_each(self._client, pages(written), write)
 
     async def _append(self, written: list[Record]) -> None:
         batch = bytes(build_batch(written, base_timestamp=0))

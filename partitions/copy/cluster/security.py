@@ -21,6 +21,7 @@ from partitions.copy import entries
 from partitions.copy.entries import ClusterEntry
 from partitions.copy.findings import CopyFinding, FindingKind, difference
 from partitions.copy.model import AclBinding, CopiedUser, Quota, pages
+from partitions.copy.phases import for_each
 from partitions.errors import ErrorCode
 
 R = TypeVar("R", bound=wire.Response)
@@ -79,20 +80,29 @@ class SecurityWriter:
             creation = importing.ImportScramCredentialsRequest(credentials=credentials)
             for imported in (await self._send(creation)).results:
                 self._check_write(names[imported.user], imported.error_code, imported.error_message)
-        for name, _, user in removals:  # a request may name a user only once
+
+        async def remove(entry: ClusterEntry[CopiedUser]) -> None:
+            name, _, user = entry
             deletion = altering.ScramCredentialDeletion(name=user.user, mechanism=user.mechanism)
             request = altering.AlterUserScramCredentialsRequest(deletions=[deletion])
             for result in (await self._send(request)).results:
                 self._check_removal(name, result.error_code, result.error_message)
 
+        await for_each(self._client, removals, remove)  # a request may name a user only once
+
     async def quotas(
         self, changes: list[ClusterEntry[Quota]], removals: list[ClusterEntry[Quota]]
     ) -> None:
-        """Write and remove quotas one by one, because an entity's are refused together."""
-        for name, _, quota in changes:
-            self._check_write(name, *await self._alter_quota(quota, removes=False))
-        for name, _, quota in removals:
-            self._check_removal(name, *await self._alter_quota(quota, removes=True))
+        """Write and remove quotas with a request each, because an entity's are refused together."""
+
+        async def write(entry: ClusterEntry[Quota]) -> None:
+            self._check_write(entry.name, *await self._alter_quota(entry.thing, removes=False))
+
+        async def remove(entry: ClusterEntry[Quota]) -> None:
+            self._check_removal(entry.name, *await self._alter_quota(entry.thing, removes=True))
+
+        await for_each(self._client, changes, write)
+        await for_each(self._client, removals, remove)
 
     async def _alter_quota(self, quota: Quota, *, removes: bool) -> tuple[int, str | None]:
         schema = wire.alter_client_quotas

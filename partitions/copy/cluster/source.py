@@ -25,6 +25,7 @@ from partitions.client import (
     by_topic,
     offsets,
 )
+from partitions.client.pipeline import IN_FLIGHT_MAX
 from partitions.copy.batches import fetched_chunk, last_batch_of, whole
 from partitions.copy.cluster.describing import (
     HIDDEN_GROUPS,
@@ -34,12 +35,11 @@ from partitions.copy.cluster.describing import (
 )
 from partitions.copy.cluster.registry_topic import RegistryFinder
 from partitions.copy.comparison import is_purge, overtaken_text, purge_text
-from partitions.copy.continuity import diverged, truncated
+from partitions.copy.continuity import diverged, have_same_end, truncated
 from partitions.copy.model import (
     ClusterDescription,
     CopiedGroup,
     CopyChunk,
-    CopyError,
     CopyFaultCause,
     CopyFaultKind,
     CopyPosition,
@@ -50,8 +50,8 @@ from partitions.copy.model import (
     TopicSelection,
     WantedRange,
     offsets_text,
-    pages,
 )
+from partitions.copy.phases import Phase, for_each
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import parse_header, split_batches
 from raftlog.thresholds import threshold
@@ -61,6 +61,7 @@ PARTITION_BYTES = threshold(4 * 1024 * 1024, tiny=(2000,))
 exceeds that if a single batch is larger."""
 WAIT_MS: Final = 250
 CHECKS_AT_ONCE: Final = 16
+"""At most this many partitions are compared in depth at a time, because that takes memory."""
 CHECK_BYTES: Final = 1024 * 1024
 _RECONNECTED: Final = "the connection was replaced during the read"
 _FETCH_VERSIONS: Final = range(4, 14)
@@ -76,9 +77,14 @@ class ClusterSource:
         *,
         wanted: Callable[[str], bool] = lambda name: True,
         users: bool = False,
+        reads_back_cheaply: bool = False,
+        phase: Phase | None = None,
     ) -> None:
         """Copy the topics whose names `wanted` accepts. With `users`, SCRAM credentials are
-        exported too."""
+        exported too. `reads_back_cheaply` means that the copy's last records can be read without
+        loading whole segments, and so for many partitions at once."""
+        self.phase = phase or Phase()
+        self._reads_back_cheaply = reads_back_cheaply
         self._client = client
         self._wanted = wanted
         self._users = users
@@ -106,6 +112,7 @@ class ClusterSource:
             finder=self._finder,
             known=self._groups.values(),
             waits_for_groups=not self._lacks_groups,
+            phase=self.phase,
         )
         missing = set(found.missing_groups or ())
         self._groups = {name: group for name, group in self._groups.items() if name in missing}
@@ -139,27 +146,33 @@ class ClusterSource:
             }
             connection = await self._client.connect(leader)
             fetched = await self._fetch(
-                leader, asked, max(1, bytes_max * len(own) // len(partitions))
+                leader, asked, max(1, bytes_max * len(own) // len(partitions)), WAIT_MS
             )
             if connection is not await self._client.connect(leader):
                 raise ClientError(_RECONNECTED, address=leader)
             connections.update(dict.fromkeys(own, connection))
             return fetched
 
-        found: dict[SourcePartition, CopyChunk | CopyFaultCause] = {}
-        for partition, fetched in (await self._client.per_leader(partitions, fetch)).items():
-            topic_partition = partitions[partition]
-            want, at = wanted[topic_partition], wanted[topic_partition].position
+        async def examine(partition: TopicPartition) -> CopyChunk | CopyFaultCause | None:
+            want = wanted[partitions[partition]]
             try:
-                result = await self._result(partition, want, fetched)
+                return await self._result(partition, want, answers[partition])
             except (ClientError, KafkaError) as error:
                 kind = (
                     CopyFaultKind.UNAVAILABLE
                     if isinstance(error, ClientError)
                     else CopyFaultKind.DAMAGED
                 )
-                text = f"{offsets_text(at.offset, want.end)} cannot be read: {error}"
-                result = CopyFaultCause(kind, at.offset, want.end, text)
+                text = f"{offsets_text(want.position.offset, want.end)} cannot be read: {error}"
+                return CopyFaultCause(kind, want.position.offset, want.end, text)
+
+        answers = await self._client.per_leader(partitions, fetch)
+        # After a change of leaders or a trim, each partition needs requests of its own.
+        examined = await for_each(self._client, answers, examine)
+        found: dict[SourcePartition, CopyChunk | CopyFaultCause] = {}
+        for partition, result in zip(answers, examined, strict=True):
+            topic_partition = partitions[partition]
+            at = wanted[topic_partition].position
             if isinstance(result, CopyFaultCause):
                 found[topic_partition] = result
             # A chunk from a connection on which the copy was not verified is dropped. The copier
@@ -212,6 +225,7 @@ class ClusterSource:
         leader: Address,
         asked: Mapping[TopicPartition, tuple[SourcePartition, int]],
         bytes_max: int,
+        wait_ms: int,
     ) -> dict[TopicPartition, Fetched | ClientError]:
         names = {
             bytes.fromhex(partition.topic_id): each.topic for each, (partition, _) in asked.items()
@@ -233,7 +247,7 @@ class ClusterSource:
             for name, numbers in by_topic(asked).items()
         ]
         request = wire.fetch.FetchRequest(
-            max_wait=WAIT_MS, min_bytes=1, max_bytes=bytes_max, isolation_level=1, topics=topics
+            max_wait=wait_ms, min_bytes=1, max_bytes=bytes_max, isolation_level=1, topics=topics
         )
         response = await self._client.send(leader, request, version=_FETCH_VERSIONS)
         if response.error_code:
@@ -337,17 +351,20 @@ class ClusterSource:
                 found[topic_partition] = _unchecked(positions[topic_partition], connection)
             elif not self._is_checked(topic_partition, positions[topic_partition], connection):
                 doubted.append(topic_partition)
-        for some in pages(doubted, CHECKS_AT_ONCE):
-            works = [
-                self._check(topic_partition, positions[topic_partition], read_back)
-                for topic_partition in some
-            ]
-            for topic_partition, result in zip(
-                some, await self._client.network.gather(works), strict=True
-            ):
-                if isinstance(result, CopyError):
-                    raise result
-                found[topic_partition] = result
+
+        async def check(
+            partition: SourcePartition, in_depth: bool = False
+        ) -> CopyPosition | CopyFaultCause | None:
+            return await self._check(partition, positions[partition], read_back, in_depth)
+
+        for work, at_once in (
+            (check, IN_FLIGHT_MAX),
+            (partial(check, in_depth=True), CHECKS_AT_ONCE),
+        ):
+            if doubted := [each for each in doubted if each not in found]:
+                self.phase.begin("comparing the ends of partitions with the source", len(doubted))
+                checked = await for_each(self._client, doubted, work, self.phase, at_once=at_once)
+                found |= {p: own for p, own in zip(doubted, checked, strict=True) if own}
         return found
 
     def _is_checked(
@@ -357,15 +374,19 @@ class ClusterSource:
         return is_empty or self._checked.get(partition) == (connection, at.generation, at.offset)
 
     async def _check(
-        self, topic_partition: SourcePartition, at: CopyPosition, read_back: ReadBack
-    ) -> CopyPosition | CopyFaultCause | CopyError:
+        self,
+        topic_partition: SourcePartition,
+        at: CopyPosition,
+        read_back: ReadBack,
+        in_depth: bool,
+    ) -> CopyPosition | CopyFaultCause | None:
         partition = self._partition(topic_partition)
 
         async def attempt(
             leader: Address, own: list[TopicPartition]
-        ) -> dict[TopicPartition, CopyPosition | CopyFaultCause]:
+        ) -> dict[TopicPartition, CopyPosition | CopyFaultCause | None]:
             connection = await self._client.connect(leader)
-            result = await self._compared(leader, topic_partition, at, read_back)
+            result = await self._compared(leader, topic_partition, at, read_back, in_depth)
             if connection is not await self._client.connect(leader):
                 raise ClientError(_RECONNECTED, address=leader)
             if isinstance(result, CopyPosition):
@@ -376,8 +397,6 @@ class ClusterSource:
             result = (await self._client.per_leader([partition], attempt))[partition]
         except KafkaError as error:
             return _unchecked(at, error)
-        except CopyError as error:
-            return error
         return _unchecked(at, result) if isinstance(result, ClientError) else result
 
     async def _compared(
@@ -386,12 +405,14 @@ class ClusterSource:
         topic_partition: SourcePartition,
         at: CopyPosition,
         read_back: ReadBack,
-    ) -> CopyPosition | CopyFaultCause:
+        in_depth: bool,
+    ) -> CopyPosition | CopyFaultCause | None:
         """Check that a partition in the source still has the records that were copied, up to the
         position `at`. Returns the position if so, and otherwise the fault.
 
         If the source still has the last copied batch unchanged, that is proof enough. Otherwise
-        single records are compared.
+        single records are compared. If that takes much memory, the result is None unless `in_depth`
+        is set.
         """
         partition = self._partition(topic_partition)
         fetched = await self._fetch_one(leader, topic_partition, at.offset - 1, 1)
@@ -401,10 +422,17 @@ class ClusterSource:
             return at
         if (end := await self._offset(partition, offsets.LATEST)) < at.offset:
             return truncated(end, at.offset)
+        common = OffsetSpan(
+            max(at.first, await self._offset(partition, offsets.EARLIEST)), at.offset
+        )
+        reads = partial(self._read_one, leader, topic_partition), read_back(topic_partition, at)
+        if not in_depth:
+            is_cheap = self._reads_back_cheaply or common.start >= common.end
+            is_same = is_cheap and await have_same_end(*reads, common)
+            return at._replace(last_batch=last_batch) if is_same else None
         cause = await diverged(
-            partial(self._read_one, leader, topic_partition),
-            read_back(topic_partition, at),
-            OffsetSpan(max(at.first, await self._offset(partition, offsets.EARLIEST)), at.offset),
+            *reads,
+            common,
             is_compacted=self._topics[topic_partition.topic_id].is_compacted,
             source_end=partial(self._offset, partition, offsets.LATEST, committed=True),
         )
@@ -415,7 +443,10 @@ class ClusterSource:
     ) -> Fetched | None:
         """Fetch from one partition, and return None if the offset is out of range."""
         asked = {self._partition(partition): (partition, offset)}
-        (fetched,) = (await self._fetch(leader, asked, bytes_max)).values()
+        (fetched,) = (await self._fetch(leader, asked, bytes_max, 0)).values()
+        # A fetch that may wait cannot overlap with others.
+        if not isinstance(fetched, ClientError) and not fetched.records:
+            (fetched,) = (await self._fetch(leader, asked, bytes_max, WAIT_MS)).values()
         if not isinstance(fetched, ClientError):
             return fetched
         if fetched.code is not ErrorCode.OFFSET_OUT_OF_RANGE:

@@ -51,6 +51,7 @@ from partitions.copy.model import (
     CopySubject,
     Quota,
 )
+from partitions.copy.phases import for_each
 from partitions.errors import ErrorCode
 
 T = TypeVar("T")
@@ -312,11 +313,18 @@ class StateWriter:
             group, key = each.thing
             removal = key, AlterConfigOperation.UNSET, None
             requests.setdefault((refusals.of_entry(each), group), []).append(removal)
-        for (what, group), edits in requests.items():
+
+        async def write(key: tuple[str, str]) -> None:
+            what, group = key
             work = configs.edit(
-                self._client, kind, {group: edits}, validate_only=self.validate_only
+                self._client, kind, {group: requests[key]}, validate_only=self.validate_only
             )
             await self.attempt(what, work)
+
+        if kind is ConfigOwnerType.GROUP:
+            await for_each(self._client, requests, write)
+        else:
+            await for_each(self._client, requests, write, at_once=1)
 
     # --- security
 

@@ -7,7 +7,7 @@ an interrupted copy resumes at the topic's end offsets.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Final
 
@@ -30,7 +30,7 @@ from partitions.client import (
 from partitions.client.configs import ConfigOwnerType
 from partitions.copy import refusals
 from partitions.copy.batches import read_chunk
-from partitions.copy.cluster import copy_states, delay_topics, describing, settings
+from partitions.copy.cluster import copy_states, creating, delay_topics, describing, settings
 from partitions.copy.cluster.copy_states import CopyState, RestoreScope
 from partitions.copy.cluster.groups import GroupWriter, Offsets
 from partitions.copy.cluster.journal import MirrorJournal
@@ -55,13 +55,15 @@ from partitions.copy.model import (
     offsets_text,
     pages,
 )
+from partitions.copy.phases import Phase, for_each
 from partitions.errors import ErrorCode
 from partitions.internal_topics import INTERNAL_TOPICS
 from raftlog.thresholds import threshold
 
 CALL_BYTES = threshold(8 * 1024 * 1024, tiny=(2000,))
 RECHECK_S: Final = 10.0
-"""A copier verifies its cached view of the target cluster again after this many seconds."""
+"""A copier verifies its cached view of the target cluster again this many seconds after the end
+of the cycle that last did so."""
 _TOO_NEW: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
 
 
@@ -80,6 +82,7 @@ class ClusterTarget:
         acting: Collection[str] = (),
         restore: RestoreScope | None = None,
         in_use: Callable[[ClusterDescription, CopySubject], Awaitable[InUse]] | None = None,
+        phase: Phase | None = None,
     ) -> None:
         """Prepare to mirror or restore into the cluster that `client` is connected to.
 
@@ -92,6 +95,7 @@ class ClusterTarget:
         """
         self.differences: dict[str, CopyFinding] = {}
         """Each way in which the target differs from the source, by its message."""
+        self.phase = phase or Phase()
         self._client = client
         self._replication_factor = replication_factor
         self._minimum_factor = 1
@@ -100,8 +104,9 @@ class ClusterTarget:
         self.state = StateWriter(
             client, journal, acting=acting, differs=self.differs, in_use=in_use
         )
-        self._groups = GroupWriter(client, self.state)
+        self._groups = GroupWriter(client, self.state, self.phase)
         self._recheck_s = 0.0
+        self._is_rechecking = False
         self._topics: dict[str, SourceTopic] = {}
         """The source topics that are currently being copied into this cluster, keyed by their id in
         the source."""
@@ -132,21 +137,22 @@ class ClusterTarget:
             for t in self._topics.values()
             if t.id in self._delay_topics and t.is_bound
         }
+        self.phase.begin(f"opening {len(names):,} topics to producers")
         for finding in await delay_topics.open_topics(self._client, names, targets):
             self.differs(finding)
 
     async def compare(self, source: ClusterDescription) -> CopyComparison:
         """Describe the target cluster, and compare it with `source`."""
         names = {topic.name for topic in source.topics}
-        return compare(
-            source,
-            await describing.describe_cluster(self._client, names.__contains__, with_users=True),
-            refused=self.state.refusals,
+        here = await describing.describe_cluster(
+            self._client, names.__contains__, with_users=True, phase=self.phase, role="target"
         )
+        return compare(source, here, refused=self.state.refusals)
 
     async def validate(self, source: ClusterDescription) -> None:
         """Report the settings, users, quotas and ACLs that a copy would not write, without changing
         anything. This target cannot write them afterwards."""
+        self.phase.begin("checking the settings, quotas and ACLs")
         self.state.validate_only = True
         await self._write_cluster_settings(source, await self.existing())
         await self.state.group_settings(source)
@@ -196,31 +202,35 @@ class ClusterTarget:
 
         Returns, by source topic id, the reason for each topic that cannot be written.
         """
+        self.phase.begin("reading the target's topics")
         await imports.require(self._client)
         present = await self.existing()
         await self._write_cluster_settings(source, present)
         defaults, brokers = await self.defaults()
-        refused: dict[str, CopyFaultCause] = {}
         absent = [topic for topic in source.topics if topic.name not in present]
-        for topic in absent:
-            if cause := await self.create(source, topic, defaults, brokers):
-                refused[topic.id] = self._refused(topic, cause.text)
-        if absent:
-            present = await self.existing()
+        causes = await self.create(source, absent, defaults, brokers)
+        refused = {t.id: self._refused(t, causes[t.name].text) for t in absent if t.name in causes}
+        if created := {topic.name for topic in absent} - causes.keys():
+            present = await creating.once_listed(self._client, created, self.existing)
         self._topics, self._delay_topics = {}, set()
-        for topic in source.topics:
-            if topic.id in refused:
-                continue
+
+        async def update(topic: SourceTopic) -> CopyFaultCause | None:
             if topic.name not in present:
-                refused[topic.id] = CopyFaultCause(
-                    CopyFaultKind.UNAVAILABLE, 0, -1, "it is not created yet"
-                )
-                continue
+                return CopyFaultCause(CopyFaultKind.UNAVAILABLE, 0, -1, "it is not created yet")
             listed, entries = present[topic.name]
-            if cause := self.obstacle(source, topic, entries) or await self._grow(topic, listed):
-                refused[topic.id] = cause
-            else:
+            cause = self.obstacle(source, topic, entries) or await self._grow(topic, listed)
+            if cause is None:
                 await self._adopt(topic, listed, entries, defaults, positions)
+            return cause
+
+        others = [topic for topic in source.topics if topic.id not in refused]
+        self.phase.begin("updating topics", len(others))
+        outcomes = await for_each(self._client, others, update, self.phase)
+        for topic, cause in zip(others, outcomes, strict=True):
+            if cause is None:
+                self._topics[topic.id] = topic
+            else:
+                refused[topic.id] = cause
         if self._client.network.now_s() >= self._recheck_s:
             await self._recheck(positions)
         for topic_id, error in (await self._find(positions)).items():
@@ -245,7 +255,7 @@ class ClusterTarget:
         """Add the partitions that a topic's copy lacks, or return why that is refused."""
         if len(listed.partitions) < len(topic.partitions):
             try:
-                await topics.grow(self._client, topic.name, len(topic.partitions))
+                await topics.grow(self._client, topic.name, len(topic.partitions), idempotent=True)
             except ClientError as error:
                 if error.retriable or error.unknown:
                     raise
@@ -313,41 +323,49 @@ class ClusterTarget:
     async def create(
         self,
         source: ClusterDescription,
-        topic: SourceTopic,
+        absent: Sequence[SourceTopic],
         defaults: Mapping[str, str],
         brokers: int,
         *,
         validate_only: bool = False,
-    ) -> CopyFaultCause | None:
-        """Create a topic's copy, unless a topic of that name exists. Returns the cause if the
-        cluster refuses, and otherwise None."""
-        copy_state = copy_states.encode(self.copy_state(source, topic))
-        given = self.settings_of(topic, defaults) | {imports.SOURCE: copy_state}
-        sizes = len(topic.partitions), self.replicas_of(topic, brokers)
-        await self._creating(topic, given)
-        try:
-            await topics.create(
-                self._client, topic.name, *sizes, given, exist_ok=True, validate_only=validate_only
-            )
-        except ClientError as error:
-            if error.retriable or error.unknown:
-                raise
-            if topic.delay_target and error.code is ErrorCode.UNSUPPORTED_VERSION:
-                # It becomes a delay topic when the feature level allows that.
-                plain = replace(
-                    topic, settings={k: v for k, v in topic.settings.items() if k != DELAY_TARGET}
-                )
-                return await self.create(
-                    source, plain, defaults, brokers, validate_only=validate_only
-                )
-            return CopyFaultCause(
+    ) -> dict[str, CopyFaultCause]:
+        """Create the topics' copies, unless topics of these names exist. Returns the cause for each
+        that the cluster refuses, by name."""
+
+        def copy_of(topic: SourceTopic) -> creating.NewTopic:
+            copy_state = copy_states.encode(self.copy_state(source, topic))
+            given = self.settings_of(topic, defaults) | {imports.SOURCE: copy_state}
+            return creating.NewTopic(topic, self.replicas_of(topic, brokers), given)
+
+        async def send(batch: list[creating.NewTopic]) -> dict[str, ClientError]:
+            await self._creating(batch)
+            return await creating.create(self._client, batch, validate_only=validate_only)
+
+        self.phase.begin("checking topics" if validate_only else "creating topics", len(absent))
+        errors: dict[str, ClientError] = {}
+        for batch in creating.in_batches(map(copy_of, absent)):
+            errors |= await send(batch)
+            # Each of these becomes a delay topic when the feature level allows that.
+            too_new = [
+                topic
+                for topic, _, _ in batch
+                if topic.delay_target and topic.name in errors
+                if errors[topic.name].code is ErrorCode.UNSUPPORTED_VERSION
+            ]
+            for topic in too_new:
+                del errors[topic.name]
+            errors |= await send([copy_of(_without_delay(topic)) for topic in too_new])
+            self.phase.advance(len(batch))
+        return {
+            name: CopyFaultCause(
                 CopyFaultKind.UNAVAILABLE, 0, -1, f"it cannot be created: {error.reason}"
             )
-        return None
+            for name, error in errors.items()
+        }
 
-    async def _creating(self, topic: SourceTopic, given: Mapping[str, str]) -> None:
-        """Do nothing. This hook runs just before a topic's copy is created with the settings
-        `given`, and a mirror overrides it to record that it wrote these settings."""
+    async def _creating(self, batch: Sequence[creating.NewTopic]) -> None:
+        """Do nothing. This hook runs just before these copies are created, and a mirror overrides
+        it to record that it wrote their settings."""
 
     async def _adopt(
         self,
@@ -375,7 +393,6 @@ class ClusterTarget:
         is_refused = refusals.of_topic_settings(topic.name) in self.state.refusals
         if topic.delay_target and (DELAY_TARGET in own or not is_refused):
             self._delay_topics.add(topic.id)
-        self._topics[topic.id] = topic
 
     async def _change_settings(
         self, topic: SourceTopic, own: Mapping[str, str], changes: Mapping[str, str | None]
@@ -412,6 +429,7 @@ class ClusterTarget:
                 if isinstance(filled, imports.Filled) and filled.end != positions[partition].offset:
                     del positions[partition]
         self._recheck_s = self._client.network.now_s() + RECHECK_S
+        self._is_rechecking = True
 
     async def _find(self, positions: dict[SourcePartition, CopyPosition]) -> dict[str, ClientError]:
         """Add to `positions` the partitions that it lacks and that the target cluster already has
@@ -421,15 +439,17 @@ class ClusterTarget:
         """
         partitions = [p for t in self._topics.values() for p, _ in t.spans() if p not in positions]
         all_denied: dict[str, ClientError] = {}
+        self.phase.begin("finding the ends of the copied partitions", len(partitions))
         for some in pages(partitions, 1000):
             found = await self._append(dict.fromkeys(some, imports.ImportPiece(0, b"", 0)))
             ends, denied = self._filled(found)
             all_denied |= denied
             begun = {partition: filled for partition, filled in ends.items() if filled.end}
-            works = {
-                partition: self._position(partition, filled) for partition, filled in begun.items()
-            }
-            positions |= results(await self._client.gather(works))
+            self.phase.advance(len(some) - len(begun))
+            resumed = await for_each(
+                self._client, begun.items(), lambda each: self._position(*each), self.phase
+            )
+            positions.update(zip(begun, resumed, strict=True))
         return all_denied
 
     def _filled(
@@ -540,6 +560,7 @@ class ClusterTarget:
         users, quotas and ACLs."""
         stopped = {fault.topic for fault in faults if fault.kind is not CopyFaultKind.UNAVAILABLE}
         self._topics = {id: each for id, each in self._topics.items() if each.name not in stopped}
+        self.phase.begin("writing the states of delay topics, trims and the settings of groups")
         await self._write_delay_topics(
             [t for t in source.topics if t.id in self._delay_topics and t.id in self._topics],
             positions,
@@ -558,7 +579,13 @@ class ClusterTarget:
         await self.state.group_settings(source)
         offsets_by_group = [(group, self._offsets(group, positions)) for group in source.groups]
         await self._groups.write(offsets_by_group)
+        counts = len(source.users), len(source.quotas), len(source.acls)
+        self.phase.begin("writing {:,} credentials, {:,} quotas and {:,} ACLs".format(*counts))
         await self.state.security(source)
+        # However long the check of all groups takes, cycles without it follow.
+        if self._is_rechecking and self._recheck_s:
+            self._recheck_s = self._client.network.now_s() + RECHECK_S
+        self._is_rechecking = False
 
     async def _write_delay_topics(
         self, topics: list[SourceTopic], positions: Mapping[SourcePartition, CopyPosition]
@@ -600,6 +627,10 @@ class ClusterTarget:
                     each, offset=min(each.offset, positions[partition].offset), done=0
                 )
         return found
+
+
+def _without_delay(topic: SourceTopic) -> SourceTopic:
+    return replace(topic, settings={k: v for k, v in topic.settings.items() if k != DELAY_TARGET})
 
 
 def _unwritten(chunk: CopyChunk, error: ClientError) -> CopyFaultCause:

@@ -14,7 +14,8 @@ from typing import Final
 from partitions import wire
 from partitions.client import Client, ClientError, TopicPartition, offsets
 from partitions.copy.batches import read_chunk
-from partitions.copy.model import CopyChunk, SourceTopic
+from partitions.copy.model import CopyChunk, OffsetSpan, SourceTopic
+from partitions.copy.phases import for_each
 from partitions.copy.retention import FirstSegment, config_of, retention_ms
 from partitions.errors import KafkaError
 from partitions.storage.retention import is_surplus
@@ -22,10 +23,15 @@ from partitions.storage.retention import is_surplus
 READ_BYTES_MAX: Final = 16 * 1024 * 1024
 """Clients wait for a promotion, so it reads at most this much of a partition's old records. If
 there are more, it assumes that they fill a segment."""
+READS_AT_ONCE: Final = 32
 NOTICE_READS_MAX: Final = 32
 """A promotion makes at most this many reads for what it only reports."""
 NOTICE_BYTES_MAX: Final = 1024 * 1024
 """Those reads leave a partition after this many bytes."""
+NOTICE_READS_AT_ONCE: Final = 8
+"""So many partitions can be read up to that limit."""
+SIZES_S: Final = 5.0
+"""A broker has this long to connect, and again to tell its partitions' sizes."""
 MARKER_AGE: Final = 0.999
 """A marker counts until it has reached this share of the retention. Every marker is a little
 younger than its records, which is no reason to keep them."""
@@ -47,14 +53,18 @@ async def expiring_early(
         if source and originals
         else {}
     )
-    found: list[str] = []
-    for at in since:
+    found: set[str] = set()
+
+    async def check(at: TopicPartition) -> None:
         is_alike = at in here and at in there and here[at] <= there[at]
         if at.topic in found or is_alike:
-            continue
+            return
         if at not in here or await _may_expire(target, copies[at.topic], at, now_ms, here[at]):
-            found.append(at.topic)
-    return found
+            found.add(at.topic)
+
+    # The topics take turns, because one partition that expires spares the reading of the others.
+    await for_each(target, sorted(since, key=lambda at: at.partition), check, at_once=READS_AT_ONCE)
+    return [name for name in copies if name in found]
 
 
 def _cutoffs(
@@ -111,40 +121,55 @@ async def exceeded_limits(target: Client, copies: Mapping[str, SourceTopic]) -> 
     """
     now_ms, reads, found = target.network.wall_ms(), 0, set[tuple[str, str]]()
     young = await _first_since(target, _cutoffs(copies, now_ms, 1))
-    sizes = await _sizes(target)
-    for name, copy in copies.items():
-        config = config_of(copy.effective)
-        for number, span in enumerate(copy.partitions):
-            if not span or span.start == span.end:
-                continue
-            at, segment = TopicPartition(name, number), FirstSegment(config, now_ms, span.start)
-            size = sizes.get(at, 0)
-            old_share = (min(young.get(at, 0), span.end) - span.start) / (span.end - span.start)
-            is_suspect = old_share > 0 or is_surplus(segment.limits, 0, size)
-            while is_suspect and reads < NOTICE_READS_MAX and segment.size < NOTICE_BYTES_MAX:
-                reads += 1
-                is_read = await _read_on(target, at, segment, span.end)
-                if not is_read or segment.is_full or segment.end == span.end:
-                    break
-            if segment.is_full or segment.end == span.end:
-                first_size, expires = segment.size, segment.expires
-            else:
-                first_size = min(size, config.segment_bytes)
-                expires = old_share == 1 or old_share * size > first_size
-            if expires or (segment.begins_expired and segment.rolls_when_idle):
-                found.add((name, f"retention.ms={config.retention_ms}"))
-            if is_surplus(segment.limits, first_size, max(size, segment.log_size)):
-                found.add((name, f"retention.bytes={config.retention_bytes}"))
-    return [f"topic {name}: {limit} may delete records at once" for name, limit in sorted(found)]
+    sizes, silent = await _sizes(target)
+    configs = {name: config_of(copy.effective) for name, copy in copies.items()}
+
+    async def check(at: TopicPartition, span: OffsetSpan) -> None:
+        nonlocal reads
+        config, size = configs[at.topic], sizes.get(at, 0)
+        segment = FirstSegment(config, now_ms, span.start)
+        old_share = (min(young.get(at, 0), span.end) - span.start) / (span.end - span.start)
+        is_suspect = old_share > 0 or is_surplus(segment.limits, 0, size)
+        while is_suspect and reads < NOTICE_READS_MAX and segment.size < NOTICE_BYTES_MAX:
+            reads += 1
+            is_read = await _read_on(target, at, segment, span.end)
+            if not is_read or segment.is_full or segment.end == span.end:
+                break
+        if segment.is_full or segment.end == span.end:
+            first_size, expires = segment.size, segment.expires
+        else:
+            first_size = min(size, config.segment_bytes)
+            expires = old_share == 1 or old_share * size > first_size
+        if expires or (segment.begins_expired and segment.rolls_when_idle):
+            found.add((at.topic, f"retention.ms={config.retention_ms}"))
+        if is_surplus(segment.limits, first_size, max(size, segment.log_size)):
+            found.add((at.topic, f"retention.bytes={config.retention_bytes}"))
+
+    filled = [
+        (TopicPartition(name, number), span)
+        for name, copy in copies.items()
+        for number, span in enumerate(copy.partitions)
+        if span and span.start < span.end
+    ]
+    await for_each(target, filled, lambda each: check(*each), at_once=NOTICE_READS_AT_ONCE)
+    notices = [f"topic {name}: {limit} may delete records at once" for name, limit in sorted(found)]
+    if any(config.retention_bytes >= 0 for config in configs.values()):
+        notices += [
+            f"retention.bytes may not be checked: broker {node} did not tell its partitions' sizes"
+            for node in silent
+        ]
+    return notices
 
 
-async def _sizes(target: Client) -> dict[TopicPartition, int]:
-    """Return the bytes of each partition, as far as brokers tell without delay."""
+async def _sizes(target: Client) -> tuple[dict[TopicPartition, int], list[int]]:
+    """Return the bytes of each partition, as far as brokers tell without delay, and the ids of the
+    brokers that do not."""
     request, sizes = wire.describe_log_dirs.DescribeLogDirsRequest(topics=None), {}
     brokers = await target.brokers()
-    works = {node: target.send(at, request, timeout_s=2) for node, at in brokers.items()}
-    answers = [a for a in (await target.gather(works)).values() if not isinstance(a, ClientError)]
+    works = {node: target.send(at, request, timeout_s=SIZES_S) for node, at in brokers.items()}
+    said = await target.gather(works)
+    answers = [each for each in said.values() if not isinstance(each, ClientError)]
     for topic in [topic for a in answers for result in a.results for topic in result.topics]:
         for each in topic.partitions:
             sizes[TopicPartition(topic.name, each.partition_index)] = each.partition_size
-    return sizes
+    return sizes, [node for node, each in said.items() if isinstance(each, ClientError)]

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
+from itertools import compress
 from typing import Final
 
 from msgspec import json
@@ -12,6 +13,7 @@ from partitions.client import Client, ClientError, TopicPartition, configs, impo
 from partitions.client.configs import ConfigOwnerType
 from partitions.copy.cluster import copy_states, describing
 from partitions.copy.cluster.copy_states import CopyState
+from partitions.copy.cluster.creating import NewTopic
 from partitions.copy.cluster.journal import (
     COPIES,
     CURRENT,
@@ -48,6 +50,7 @@ from partitions.copy.model import (
     SourceTopic,
     TopicSelection,
 )
+from partitions.copy.phases import Phase, for_each
 from partitions.internal_topics import INTERNAL_TOPICS
 
 STALE_MS: Final = 5000
@@ -76,6 +79,7 @@ class MirrorTarget(ClusterTarget):
         replication_factor: int | None,
         acting: Collection[str],
         wanted: Callable[[str], bool],
+        phase: Phase,
     ) -> None:
         """Prepare to mirror the topics that `wanted` accepts into the cluster of `client`. If
         `wanted` holds `--topic` and `--exclude` patterns, they are stored in that cluster, so that
@@ -87,8 +91,9 @@ class MirrorTarget(ClusterTarget):
             replication_factor=replication_factor,
             acting=acting,
             in_use=partial(promoted.in_use, client, self.journal),
+            phase=phase,
         )
-        self._groups: GroupFollower = GroupFollower(client, self.state, source, self.journal)
+        self._groups: GroupFollower = GroupFollower(client, self.state, source, self.journal, phase)
         self._wanted = wanted
         self._promoted_topics = promoted.PromotedTopics(source, self._client, self.journal)
         self._settings = TopicSettings(self.journal)
@@ -140,6 +145,7 @@ class MirrorTarget(ClusterTarget):
         If the target already has all the topics open to producers, as it does after a promotion,
         this raises NothingToMirror before it changes anything.
         """
+        self.phase.begin("reading the target's topics and journal")
         await imports.require(self._client)
         present = {
             t.name: t for t in (await describing.latest_metadata(self._client)).topics if t.name
@@ -161,34 +167,30 @@ class MirrorTarget(ClusterTarget):
         # An ACL that hides a topic in the source is copied, and may then hide it here too.
         self._held = {*await describing.hidden(self._client, self._held - present.keys()), *own}
         await self._load_journal(source, has_copies=bool(own))
-        for topic in source.topics:
-            copy_state = own.get(topic.name)
-            if (
-                copy_state
-                and copy_state.stopped_by is CopyFaultKind.OVERTAKEN
-                and copy_state.topic_id == topic.id
-            ):
-                await self._go_on_if_purged(source, topic)
+        overtaken = [
+            topic
+            for topic in source.topics
+            if (copy_state := own.get(topic.name)) and copy_state.topic_id == topic.id
+            if copy_state.stopped_by is CopyFaultKind.OVERTAKEN
+        ]
+        await for_each(self._client, overtaken, partial(self._go_on_if_purged, source))
         self.state.refusals.clear()
         refused = await super().begin(source, positions)
         await self.journal.record(COPIES, {id: [self._ids[id].hex()] for id in self._topics})
         await self._record_first_ends(positions)
         self._held |= {topic.name for topic in self._topics.values()}
-        for topic in source.topics:
-            # An open registry gives out its own ids, so no records may follow it.
-            is_open = (
-                topic.name in present and topic.name not in filled and topic.name != source.registry
-            )
-            if (
-                is_open
-                and topic.id in refused
-                and await self._is_promoted(topic, present[topic.name])
-            ):
-                refused[topic.id] = CopyFaultCause(CopyFaultKind.PROMOTED, 0, -1, "it is promoted")
-                self.differs(f"topic {topic.name} is promoted, and no longer mirrored")
-                await self.journal.record(
-                    OPENED, {present[topic.name].topic_id.hex(): [topic.name]}
-                )
+        # An open registry gives out its own ids, so no records may follow it.
+        open_names = present.keys() - filled.keys() - {source.registry}
+        in_the_way = [t for t in source.topics if t.name in open_names and t.id in refused]
+        verdicts = await for_each(
+            self._client, in_the_way, lambda topic: self._is_promoted(topic, present[topic.name])
+        )
+        opened = {}
+        for topic in compress(in_the_way, verdicts):
+            refused[topic.id] = CopyFaultCause(CopyFaultKind.PROMOTED, 0, -1, "it is promoted")
+            self.differs(f"topic {topic.name} is promoted, and no longer mirrored")
+            opened[present[topic.name].topic_id.hex()] = [topic.name]
+        await self.journal.record(OPENED, opened)
         return refused
 
     async def _has_ended(
@@ -336,6 +338,7 @@ class MirrorTarget(ClusterTarget):
                 if end is None or not span or not at or at.offset < max(end, span.end):
                     continue
                 partition = self._partition(topic_partition)
+                self.phase.begin(f"comparing the keys of {topic.name}-{number} with the source")
                 if cause := await self._doubts.settle(
                     self._source, self._client, partition, copy_id
                 ):
@@ -361,8 +364,8 @@ class MirrorTarget(ClusterTarget):
         await self.journal.catch_up()
         return found
 
-    async def _creating(self, topic: SourceTopic, given: Mapping[str, str]) -> None:
-        await self._settings.claim(topic, given)
+    async def _creating(self, batch: Sequence[NewTopic]) -> None:
+        await self._settings.claim([(each.source, each.settings) for each in batch])
 
     async def _change_settings(
         self, topic: SourceTopic, own: Mapping[str, str], changes: Mapping[str, str | None]
@@ -457,21 +460,25 @@ class Mirror(Copier):
         replication_factor: int | None = None,
         acting: Collection[str] = (),
         bytes_per_second: int | None = None,
+        phase: Phase | None = None,
     ) -> None:
         """Mirror the topics whose names `wanted` accepts. Settings with side effects, such as the
         URL of an object store, are only copied if `acting` names them."""
+        phase = phase or Phase()
         self.target = MirrorTarget(
             target,
             source=source,
             replication_factor=replication_factor,
             acting=acting,
             wanted=wanted,
+            phase=phase,
         )
         super().__init__(
-            ClusterSource(source, wanted=wanted, users=True),
+            ClusterSource(source, wanted=wanted, users=True, reads_back_cheaply=True, phase=phase),
             self.target,
             network=target.network,
             bytes_per_second=bytes_per_second,
+            phase=phase,
         )
         self._clients = source, target
 
@@ -515,22 +522,29 @@ class Mirror(Copier):
                 "a cluster cannot be mirrored onto itself: the source is this cluster"
             )
         done = await super().cycle()
-        for topic_id, fault in list(self.stopped.items()):
-            if fault.partition is not None:
-                await self.target.stop(done.description, topic_id, fault)
-                del self.stopped[topic_id]
+
+        async def stop(topic_id: str) -> None:
+            await self.target.stop(done.description, topic_id, self.stopped[topic_id])
+            del self.stopped[topic_id]
+
+        stopped = [id for id, fault in self.stopped.items() if fault.partition is not None]
+        await for_each(self._clients[1], stopped, stop)
         self.progress.refused_changes = len(self.target.state.refusals)
         await self.target.state.record_refusals()
         ids, journal = (
             {topic.name: topic.id for topic in done.description.topics},
             self.target.journal,
         )
+        first_purges: dict[str, list[str]] = {}
         for purge, text in zip(done.purges, done.notices, strict=True):
-            is_first = purge.topic in ids and ids[purge.topic] not in journal.section(PURGED)
+            topic_id = ids.get(purge.topic, "")
+            is_known = topic_id in journal.section(PURGED) or topic_id in first_purges
+            is_first = bool(topic_id) and not is_known
             if is_first:
-                await journal.record(PURGED, {ids[purge.topic]: [text]})
+                first_purges[topic_id] = [text]
             if is_first or purge.kind is CopyFaultKind.OVERTAKEN:
                 self.target.differs(text)
+        await journal.record(PURGED, first_purges)
         if journal.is_denied:
             self.target.differs(DENIED)
         return done

@@ -29,8 +29,8 @@ from partitions.copy.model import (
     CopiedOffset,
     CopySubject,
     SourceTopic,
-    pages,
 )
+from partitions.copy.phases import Phase, for_each
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
 
@@ -63,9 +63,14 @@ class GroupFollower(GroupWriter):
     offset resets and deletions, but never undoes a commit that consumers made in the target."""
 
     def __init__(
-        self, client: Client, state: StateWriter, source: Client, journal: MirrorJournal
+        self,
+        client: Client,
+        state: StateWriter,
+        source: Client,
+        journal: MirrorJournal,
+        phase: Phase,
     ) -> None:
-        super().__init__(client, state)
+        super().__init__(client, state, phase)
         self._source = source
         self._journal = journal
         self._patient = client
@@ -178,15 +183,13 @@ class GroupFollower(GroupWriter):
         if failures:  # the next cycle tries again
             return
         shared = {each.group for each in listed if each.type == descriptions.GroupProtocol.SHARE}
-        for some in pages(missing):
-            works = {
-                name: self._state.attempt(
-                    f"the deletion of group {name}",
-                    self._remove(CopiedGroup(name, name in shared), missing[name]),
-                )
-                for name in some
-            }
-            results(await self._client.gather(works))
+
+        async def remove(name: str) -> None:
+            work = self._remove(CopiedGroup(name, name in shared), missing[name])
+            await self._state.attempt(f"the deletion of group {name}", work)
+
+        self._phase.begin("deleting the offsets of groups", len(missing))
+        await for_each(self._client, missing, remove, self._phase)
 
     async def _remove(self, group: CopiedGroup, keys: Mapping[TopicPartition, str]) -> None:
         """Delete a group's mirrored offsets, once its coordinator in the source confirms that they
@@ -277,7 +280,7 @@ async def _unless_moved(
     }
 
 
-async def renew(client: Client, topics: Collection[str]) -> None:
+async def renew(client: Client, topics: Collection[str], phase: Phase) -> None:
     """Commit the consumer groups' current offsets in these topics again, to restart their retention
     time.
 
@@ -286,15 +289,17 @@ async def renew(client: Client, topics: Collection[str]) -> None:
     """
 
     async def of_group(group: CopiedGroup) -> None:
-        present = await positions_of(client, group)
-        own = {p: at for p, at in present.items() if p.topic in topics}
-        for error in (await commit(client, group, own)).values():
-            raise error
+        try:
+            present = await positions_of(client, group)
+            own = {p: at for p, at in present.items() if p.topic in topics}
+            for error in (await commit(client, group, own)).values():
+                raise error
+        except ClientError as error:
+            if error.code not in _NOT_THE_MIRRORS:
+                raise
 
-    positions = (await describing.group_positions(client)).complete()
-    for some in pages([name for name, is_share in positions if not is_share]):
-        for result in (
-            await client.gather({name: of_group(CopiedGroup(name)) for name in some})
-        ).values():
-            if isinstance(result, ClientError) and result.code not in _NOT_THE_MIRRORS:
-                raise result
+    phase.begin("reading the target's groups")
+    positions = (await describing.group_positions(client, phase=phase)).complete()
+    groups = [CopiedGroup(name) for name, is_share in positions if not is_share]
+    phase.begin("renewing the offsets of groups", len(groups))
+    await for_each(client, groups, of_group, phase)

@@ -3,8 +3,10 @@ deliver."""
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -19,6 +21,7 @@ from partitions.copy.mirror.status import MirroredPartition
 from partitions.copy.mirror.tombstones import Doubts
 from partitions.copy.mirror.topic_settings import TopicSettings
 from partitions.copy.model import JOURNAL, ClusterDescription, CopyError
+from partitions.copy.phases import Phase, for_each
 from partitions.copy.retention import lifted_text
 
 
@@ -62,15 +65,18 @@ async def delay_topic_obstacles(
         f"{delay_topic} delivers into {topic}, so the two must be promoted together"
         for delay_topic, topic in (await split_delay_topics(target, there, names)).items()
     ]
-    for delay_topic in [
+    stateless = [
         t for t in there.topics if t.delay_target and not t.delay_states and not redelivers
-    ]:
-        numbers = range(len(delay_topic.partitions))
-        if waiting := sum(
-            [(await delays.describe(source, delay_topic.name, n)).waiting for n in numbers]
-        ):
+    ]
+    partitions = [TopicPartition(t.name, n) for t in stateless for n in range(len(t.partitions))]
+    described = await for_each(source, partitions, lambda each: delays.describe(source, *each))
+    counts = Counter[str]()
+    for partition, said in zip(partitions, described, strict=True):
+        counts[partition.topic] += said.waiting
+    for name, waiting in counts.items():
+        if waiting:
             found.append(
-                f"{waiting} record(s) wait in {delay_topic.name}, and the source is too old to say "
+                f"{waiting} record(s) wait in {name}, and the source is too old to say "
                 "which: wait for them, upgrade the source, or give --redeliver"
             )
     return found
@@ -81,7 +87,11 @@ class Opening:
     crash."""
 
     def __init__(
-        self, target: Client, partitions: list[MirroredPartition], source: ClusterDescription | None
+        self,
+        target: Client,
+        partitions: list[MirroredPartition],
+        source: ClusterDescription | None,
+        phase: Phase,
     ) -> None:
         self.differences: list[str] = []
         """A warning for each thing, such as the delivery of delayed records, that will not continue
@@ -89,6 +99,7 @@ class Opening:
         self.notices: list[str] = []
         """A message for each topic whose retention was lifted, or deletes records at once."""
         self._target = target
+        self._phase = phase
         self._originals = {topic.id: topic for topic in source.topics} if source else {}
         self._journals: dict[str, MirrorJournal] = {}
         """The journals that could be read, by the id of their source cluster."""
@@ -109,28 +120,31 @@ class Opening:
         retention that would delete too much. `is_forced` means that the comparison with the source
         found differences, or was impossible.
         """
+        self._phase.begin(f"recording the promotion of {len(self._ends):,} topics")
         copies = {
             n: m for n, m in (await copy_states.mirrored(self._target)).items() if n in self._ends
         }
         with self._unless_forced(f"the promotion is not recorded in {JOURNAL}", is_forced):
             await self._update_journal(copies)
         with self._unless_forced("the offsets of idle groups may expire early", is_forced):
-            await groups.renew(self._target, copies)
+            await groups.renew(self._target, copies, self._phase)
+        delivering = (await _delay_topic_targets(self._target)).items()
+        pairs = [(delay_topic, topic) for delay_topic, topic in delivering if delay_topic in copies]
+        prepare = partial(self._prepare, redelivers=redelivers, is_forced=is_forced)
+        self._phase.begin("preparing delay topics", len(pairs))
+        reasons = await for_each(self._target, pairs, lambda pair: prepare(*pair), self._phase)
         targets = {}
-        for delay_topic, topic in (await _delay_topic_targets(self._target)).items():
-            if delay_topic not in copies:
-                continue
-            why = await self._prepare(
-                delay_topic, topic, redelivers=redelivers, is_forced=is_forced
-            )
+        for (delay_topic, topic), why in zip(pairs, reasons, strict=True):
             if topic not in copies or delay_topic in self._unbound:
                 why = "its target is not promoted with it"
             if why:
                 self.differences.append(str(delay_topics.unbound(delay_topic, topic, why)))
             else:
                 targets[delay_topic] = topic
+        self._phase.begin(f"checking the retention of {len(copies):,} topics")
         with self._unless_forced("retention may delete records that the source keeps", is_forced):
             await self._lift_retention(source, copies)
+        self._phase.begin(f"opening {len(copies):,} topics to producers")
         self.differences += map(str, await delay_topics.open_topics(self._target, copies, targets))
 
     async def _lift_retention(self, source: Client | None, states: Mapping[str, CopyState]) -> None:
@@ -147,11 +161,15 @@ class Opening:
             topic = original or replace(copy, id=state.topic_id)
             if not journal or key not in TopicSettings(journal).foreign(topic, copy.settings):
                 copies[copy.name] = copy
-        for name in await expiring_early(self._target, copies, source, originals):
+
+        async def lift(name: str) -> None:
             await configs.alter(self._target, configs.ConfigOwnerType.TOPIC, {name: {key: "-1"}})
             effect = "may at once delete records that the source keeps"
             self.notices.append(lifted_text(name, key, copies[name].effective[key], effect))
             opened[name] = replace(opened[name], settings=opened[name].settings | {key: "-1"})
+
+        expiring = await expiring_early(self._target, copies, source, originals)
+        await for_each(self._target, expiring, lift)
         self.notices += await exceeded_limits(self._target, opened)
 
     @contextmanager

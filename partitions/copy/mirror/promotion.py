@@ -3,21 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
 
 from metadata.settings.consistency import DEAD_LETTERS
-from partitions.client import (
-    Client,
-    ClientError,
-    TopicPartition,
-    results,
-)
+from partitions.client import Client, ClientError, TopicPartition
 from partitions.client.groups import descriptions
 from partitions.copy.batches import read_chunk
 from partitions.copy.cluster import copy_states, delay_topics
 from partitions.copy.cluster.copy_states import CopyState
-from partitions.copy.continuity import diverged
+from partitions.copy.cluster.describing import describe_cluster
+from partitions.copy.continuity import diverged, have_same_end
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.opening import Opening, delay_topic_obstacles, split_delay_topics
 from partitions.copy.mirror.status import (
@@ -33,8 +30,8 @@ from partitions.copy.model import (
     ClusterDescription,
     CopyError,
     SourceTopic,
-    pages,
 )
+from partitions.copy.phases import Phase, for_each
 from partitions.errors import KafkaError
 
 QUIET_S: Final = 2.0
@@ -42,6 +39,7 @@ QUIET_S: Final = 2.0
 moved for this many seconds."""
 _WITHOUT_MEMBERS: Final = ("empty", "dead")
 _AT_ONCE: Final = 20
+"""At most this many partitions are compared in depth at a time, because that takes memory."""
 
 
 class PromotionOutcome(NamedTuple):
@@ -88,8 +86,15 @@ class Promotion:
         self._target = target
         self._wanted = wanted
         self._network = target.network
-        self.waits_for = ""
-        """The first obstacle that the promotion is currently waiting for, to show as progress."""
+        self._phase = Phase()
+        self._mirror: Mirror | None = None
+        self._waits_for = ""
+
+    def sentence(self) -> str | None:
+        """Return a text for the user about the present step, after the first obstacle that the
+        promotion is waiting for, if there is one."""
+        step = self._mirror.sentence() if self._mirror else self._phase.sentence()
+        return f"waiting: {self._waits_for}; {step}" if self._waits_for else step
 
     async def run(
         self, wait_s: float, *, force: bool = False, dry_run: bool = False
@@ -100,6 +105,7 @@ class Promotion:
         With `force`, they are opened after one attempt, whatever it finds. A `dry_run` only
         compares. Raises ClientError and CopyError.
         """
+        self._phase.begin("reading the target's topics")
         mirrored = await copy_states.mirrored(self._target)
         names = set(filter(self._wanted, mirrored))
         if not names:
@@ -120,7 +126,8 @@ class Promotion:
             outcome = await self._without_source(names, f"the source cannot be compared: {error}")
         if dry_run or (outcome.obstacles and not force):
             return outcome
-        opening = Opening(self._target, outcome.partitions, self._description)
+        self._waits_for = ""
+        opening = Opening(self._target, outcome.partitions, self._description, self._phase)
         await opening.run(
             self._source, redelivers=self._redelivers, is_forced=bool(outcome.obstacles)
         )
@@ -137,21 +144,22 @@ class Promotion:
         if source is None:
             raise CopyError("the source cluster is unknown: its address is not given")
         give_up_s = self._network.now_s() + wait_s
-        now = await status(self._target, source, self._wanted)
-        assert now.description is not None
+        before = await describe_cluster(source, self._wanted, with_users=False, phase=self._phase)
         names = {
             topic.name
-            for topic in now.description.topics
-            if topic.name in mirrored
-            and mirrored[topic.name][:2] == (now.description.cluster_id, topic.id)
+            for topic in before.topics
+            if topic.name in mirrored and mirrored[topic.name][:2] == (before.cluster_id, topic.id)
         }
-        mirror = Mirror(source, self._target, wanted=names.__contains__)
+        mirror = Mirror(source, self._target, wanted=names.__contains__, phase=self._phase)
+        self._mirror = mirror
         while True:
             mirror.target.differences.clear()
             if names and not dry_run:
                 await mirror.cycle()
+            self._phase.begin("watching for writes to the source")
             await self._network.sleep(QUIET_S)
-            before, now = now, await status(self._target, source, self._wanted)
+            now = await status(self._target, source, self._wanted, self._phase)
+            assert now.description is not None
             self._description = now.description
             obstacles = await self._obstacles(source, before, now) or mirror.target.doubts()
             notices = [
@@ -171,7 +179,7 @@ class Promotion:
             is_lasting = outcome.is_stopped or outcome.is_split
             if not obstacles or is_lasting or self._network.now_s() >= give_up_s:
                 return outcome
-            self.waits_for = obstacles[0]
+            before, self._waits_for = now.description, obstacles[0]
 
     async def _is_split(self, now: MirrorStatus) -> bool:
         """Return whether the user has selected a delay topic for promotion without the topic that
@@ -204,10 +212,15 @@ class Promotion:
     # --- comparing
 
     async def _obstacles(
-        self, source: Client, before: MirrorStatus, now: MirrorStatus
+        self, source: Client, before: ClusterDescription, now: MirrorStatus
     ) -> list[str]:
-        assert before.description is not None and now.description is not None
-        earlier = {each[:2]: each.source_end for each in before.partitions}
+        assert now.description is not None
+        earlier = {
+            (topic.name, number): span.end
+            for topic in before.topics
+            for number, span in enumerate(topic.partitions)
+            if span
+        }
         found = [
             f"{each.topic}-{each.partition}: {text}"
             for each in now.partitions
@@ -220,14 +233,40 @@ class Promotion:
             source, self._target, now.description, names, redelivers=self._redelivers
         )
         found += await self._of_groups(source, now.description)
-        topics = {topic.name: topic for topic in now.description.topics}
         if not found:
-            for some in pages(current, _AT_ONCE):
-                works = {
-                    each: self._tail(source, topics[each.topic], each.partition) for each in some
-                }
-                found += filter(None, results(await self._target.gather(works)).values())
+            found += await self._tails(source, now.description, current)
         return list(dict.fromkeys(found))
+
+    async def _tails(
+        self, source: Client, there: ClusterDescription, partitions: list[MirroredPartition]
+    ) -> list[str]:
+        """Return the messages of `_tail`. Most partitions only need its first step, which runs for
+        many at once."""
+        topics, target, phase = (
+            {topic.name: topic for topic in there.topics},
+            self._target,
+            self._phase,
+        )
+
+        async def is_same(each: MirroredPartition) -> bool:
+            partition = TopicPartition(each.topic, each.partition)
+            span = topics[each.topic].partitions[each.partition]
+            assert span is not None
+            reads = partial(read_chunk, source, partition), partial(read_chunk, target, partition)
+            with suppress(KafkaError):
+                return await have_same_end(*reads, span)
+            return False
+
+        async def in_depth(each: MirroredPartition) -> str | None:
+            return await self._tail(source, topics[each.topic], each.partition)
+
+        phase.begin("comparing the last records of partitions", len(partitions))
+        verdicts = await for_each(target, partitions, is_same, phase)
+        doubted = [each for each, same in zip(partitions, verdicts, strict=True) if not same]
+        phase.begin("comparing earlier records of partitions", len(doubted))
+        return list(
+            filter(None, await for_each(target, doubted, in_depth, phase, at_once=_AT_ONCE))
+        )
 
     async def _of_groups(self, source: Client, there: ClusterDescription) -> list[str]:
         """Return a reason to postpone the promotion for each consumer or share group that still has

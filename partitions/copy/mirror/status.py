@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from enum import StrEnum
+from itertools import compress
 from typing import NamedTuple
 
 from msgspec import json
@@ -45,6 +46,7 @@ from partitions.copy.model import (
     TopicSelection,
     offsets_text,
 )
+from partitions.copy.phases import Phase, for_each
 from partitions.internal_topics import INTERNAL_TOPICS
 
 
@@ -88,12 +90,14 @@ class MirrorStatus(NamedTuple):
 
 
 async def status(
-    target: Client, source: Client | None, wanted: Callable[[str], bool]
+    target: Client, source: Client | None, wanted: Callable[[str], bool], phase: Phase | None = None
 ) -> MirrorStatus:
     """Compare the target with the `wanted` topics of the source.
 
     The target is read first. So if a copy is ahead, the source must have lost records.
     """
+    phase = phase or Phase()
+    phase.begin("reading the target's topics")
     unreadable: list[str] = []
     mirrored = await copy_states.mirrored(target, unreadable.append)
     own = {name: copy_state for name, copy_state in mirrored.items() if wanted(name)}
@@ -107,7 +111,7 @@ async def status(
     reasons = {name: copy_state.stopped for name, copy_state in own.items()}
     if source is not None:
         audit = _Audit(source, target, wanted, mirrored)
-        there, findings = await audit.run()
+        there, findings = await audit.run(phase)
         reasons |= audit.reasons
         reported = {n for n in audit.overtaken if mirrored[n].stopped_by is CopyFaultKind.OVERTAKEN}
     elif unknown := [name for name in unreadable if wanted(name) and name not in INTERNAL_TOPICS]:
@@ -165,12 +169,15 @@ class _Audit:
         self._journal = MirrorJournal(target)
         self._promoted = promoted.PromotedTopics(source, target, self._journal)
 
-    async def run(self) -> tuple[ClusterDescription, list[ComparisonFinding]]:
+    async def run(self, phase: Phase) -> tuple[ClusterDescription, list[ComparisonFinding]]:
         """Compare a mirror's source and target clusters. Return a description of the source,
         without the topics that are already promoted (opened to producers), and the result for each
         compared item."""
-        here = await describe_cluster(self._target, TopicSelection(), with_users=True)
-        there = await describe_cluster(self._source, self._wanted, with_users=True)
+        here = await describe_cluster(
+            self._target, TopicSelection(), with_users=True, phase=phase, role="target"
+        )
+        there = await describe_cluster(self._source, self._wanted, with_users=True, phase=phase)
+        phase.begin(f"comparing {len(there.topics):,} topics and {len(there.groups):,} groups")
         await self._journal.load(there.cluster_id)
         there = self._as_asked_for(there)
         findings = [*_of_registry(there, here), *await self._of_unexported_users(there)]
@@ -178,13 +185,14 @@ class _Audit:
         for name, copy_state in self._mirrored.items():
             if self._wanted(name) or name in topics:
                 self.reasons[name] = _why_stopped(copy_state, there, topics.get(name))
+        promoted_names = await self._promoted_among(there.topics, copies)
         presumed: list[SourceTopic] = []
         for topic in there.topics:
             if (copy := copies.get(topic.name)) is None:
                 continue
             if topic.name in self._mirrored:
                 findings += self._of_deleted_records(there, topic, copy)
-            elif not await self._promoted.has(topic, copy.id, len(copy.partitions)):
+            elif topic.name not in promoted_names:
                 self.reasons[topic.name] = (
                     "this cluster has its own topic of this name: delete it, or --exclude it"
                 )
@@ -202,6 +210,19 @@ class _Audit:
         )
         findings += await self._compare(going, here, [topic.name for topic in presumed])
         return _with_topics(there, list(topics.values())), findings
+
+    async def _promoted_among(
+        self, topics: list[SourceTopic], copies: Mapping[str, SourceTopic]
+    ) -> set[str]:
+        """Return the names of the source's `topics` whose `copies` are promoted."""
+
+        async def is_promoted(topic: SourceTopic) -> bool:
+            copy = copies[topic.name]
+            return await self._promoted.has(topic, copy.id, len(copy.partitions))
+
+        opened = [t for t in topics if t.name in copies and t.name not in self._mirrored]
+        verdicts = await for_each(self._target, opened, is_promoted)
+        return {topic.name for topic in compress(opened, verdicts)}
 
     async def _unseen(
         self, missing: Collection[str], here: ClusterDescription

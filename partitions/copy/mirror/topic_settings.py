@@ -40,13 +40,15 @@ class TopicSettings:
             and not _is_same(key, own.get(key), theirs.get(key))
         }
 
-    async def claim(self, topic: SourceTopic, given: Settings) -> None:
-        """Record in the mirror's journal that a mirror may have written the settings `given` to
-        this topic's copy, so that they are not mistaken for an operator's. What other mirror
-        processes have recorded is kept."""
-        await self._record(
-            topic, [*self._recorded(topic), {k: given[k] for k in filter(_is_copied, given)}]
-        )
+    async def claim(self, copies: Iterable[tuple[SourceTopic, Settings]]) -> None:
+        """Record in the mirror's journal that a mirror may have written these settings to each
+        topic's copy, so that they are not mistaken for an operator's. What other mirror processes
+        have recorded is kept."""
+        claims = {}
+        for topic, given in copies:
+            copied = {key: given[key] for key in filter(_is_copied, given)}
+            claims[topic.id] = list(_by_text([*self._recorded(topic), copied]))
+        await self._journal.record(TOPIC_SETTINGS, claims)
 
     async def follow(
         self,
@@ -80,7 +82,7 @@ class TopicSettings:
         # If another copier has changed the record meanwhile, its write may still land, so nothing
         # is dropped from it.
         if self._recorded(topic) != claimed:
-            await self.claim(topic, after)
+            await self.claim([(topic, after)])
         else:  # From now on, the former value would be the operator's.
             await self._record(topic, [after if is_accepted else before])
 
@@ -110,9 +112,13 @@ class TopicSettings:
         return [json.decode(text, type=dict[str, str]) for text in texts]
 
     async def _record(self, topic: SourceTopic, made: Iterable[Settings]) -> list[Settings]:
-        texts = {json.encode(each, order="sorted").decode(): each for each in made}
+        texts = _by_text(made)
         await self._journal.record(TOPIC_SETTINGS, {topic.id: list(texts)})
         return list(texts.values())
+
+
+def _by_text(made: Iterable[Settings]) -> dict[str, Settings]:
+    return {json.encode(each, order="sorted").decode(): each for each in made}
 
 
 def _is_copied(key: str) -> bool:

@@ -6,6 +6,7 @@ each topic, group or partition shows as a difference.
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -14,9 +15,20 @@ from cli.debug_bundle import groups as bundled_groups
 from partitions.client import TopicPartition, offsets, records
 from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.resets import set_offsets
+from partitions.copy.backup.plan import RestoreSelection
+from partitions.copy.backup.repository import Repository
+from partitions.copy.backup.restore import BackupRestore, RestoreOptions
+from partitions.copy.backup.target import BackupTarget
+from partitions.copy.backup.writer import BackupWriter, cluster_id_of
+from partitions.copy.cluster.source import ClusterSource
+from partitions.copy.mirror.following import Mirror
+from partitions.copy.mirror.promotion import Promotion
+from partitions.copy.mirror.status import status
+from partitions.copy.model import TopicSelection
 from partitions.testing.command import SimCommand
 from partitions.testing.network import SimNetwork
-from tests.cli.acls.kit import SimSite
+from partitions.testing.object_store import MemoryBucket
+from tests.cli.acls.kit import SETTINGS, SimSite
 from tests.cli.acls.scenes import SCENES
 from tests.partitions.kit import batch_of
 
@@ -140,6 +152,70 @@ def test_commands_for_many_things_take_no_more_round_trips_than_for_few(site_of)
     assert all(small.values()), small
     grown = {name: (small[name], large[name]) for name in ROWS if large[name] > small[name] + SLACK}
     assert not grown
+
+
+def round_trips_of_copies(site):
+    """Back the site up, restore it and mirror it. Both clusters are far from each process."""
+    restored, standby = [site.cluster.neighbour([node], SETTINGS) for node in (11, 21)]
+    for cluster in (restored, standby):
+        cluster.start()
+        site.run(cluster.all_alive())
+    for n in range(site.size):
+        site.admin(f"txn abort --id x{n} --yes", f"quota set --user u{n} producer_byte_rate=1000")
+    bucket = MemoryBucket(site.cluster.reactor)
+
+    async def back_up(process):
+        client = process.client(site.cluster)
+        target, ask = BackupTarget(Repository(process, process)), partial(cluster_id_of, client)
+        writer = BackupWriter(ClusterSource(client), target, cluster_id=ask, network=process)
+        assert not (await writer.cycle()).faults
+
+    async def restore(process, dry_run=False):
+        client, repository = process.client(restored), Repository(process, process)
+        work = BackupRestore(repository, client, RestoreSelection(), RestoreOptions())
+        await work.prepare()
+        if dry_run:
+            await work.validate()
+        else:
+            assert not await work.copy()
+            await work.open()
+
+    async def mirror(process):
+        clients = process.client(site.cluster), process.client(standby)
+        assert not (await Mirror(*clients).cycle()).faults
+
+    async def compare(process):
+        clients = process.client(standby), process.client(site.cluster)
+        assert not (await status(*clients, TopicSelection())).comparison.differences
+
+    async def promote(process):
+        clients = process.client(site.cluster), process.client(standby)
+        assert (await Promotion(*clients, TopicSelection()).run(0)).is_open
+
+    found = {}
+    for name, work in {
+        "backup create": back_up,
+        "backup create, nothing new": back_up,
+        "backup restore --dry-run": partial(restore, dry_run=True),
+        "backup restore": restore,
+        "mirror run": mirror,
+        "mirror status": compare,
+        "mirror promote": promote,
+    }.items():
+        process = SimCommand(site.cluster, bucket)
+        for node in [*site.cluster.brokers, *restored.brokers, *standby.brokers]:
+            site.cluster.world.network.degrade(
+                process.address, node, delay_min_us=FAR_US, delay_max_us=FAR_US
+            )
+        site.run(work(process))
+        found[name] = process.round_trips
+    return found
+
+
+def test_copies_of_many_things_take_no_more_round_trips_than_of_few(site_of):
+    small, large = round_trips_of_copies(site_of(SMALL)), round_trips_of_copies(site_of(LARGE))
+    grown = {n: (small[n], large[n]) for n in small if large[n] > small[n] + SLACK}
+    assert all(small.values()) and not grown
 
 
 @pytest.mark.soak

@@ -162,7 +162,7 @@ def test_a_dead_source_is_only_left_by_force_which_names_the_offsets():
 
 @pytest.mark.parametrize("dry_run", [False, True])
 def test_equal_ends_with_other_records_are_not_promoted(dry_run, monkeypatch):
-    async def not_noticed_by_a_cycle(self, leader, place, position, read_back):
+    async def not_noticed_by_a_cycle(self, leader, place, position, read_back, in_depth):
         return position
 
     monkeypatch.setattr(ClusterSource, "_compared", not_noticed_by_a_cycle)

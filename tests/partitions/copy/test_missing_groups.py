@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import contextmanager
+from functools import partial
 
 import pytest
 
@@ -16,6 +17,7 @@ from partitions.copy.cluster import describing
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.findings import FindingKind
 from partitions.copy.model import missing_groups_fault
+from partitions.copy.phases import for_each
 from partitions.internal_topics import CONSUMER_OFFSETS
 from tests.partitions.copy.kit import SECOND_US, committed, mutate, pause, values
 from tests.partitions.copy.test_mirror import PLACE, Pair
@@ -120,7 +122,7 @@ def test_a_mirror_goes_on_and_is_only_promoted_by_force():
 
 def test_a_failed_coordinator_of_the_target_holds_back_no_other_group(monkeypatch):
     pair = two_coordinators()
-    monkeypatch.setattr("partitions.copy.cluster.groups.pages", lambda all: [[x] for x in all])
+    monkeypatch.setattr("partitions.copy.cluster.groups.for_each", partial(for_each, at_once=1))
     pair.commit(3)
     pair.run(offsets.commit(pair.old, "h", {PLACE: 4}))
     with failing(pair, pair.target):

@@ -33,6 +33,7 @@ from partitions.copy.model import (
     OffsetSpan,
     SourceTopic,
 )
+from partitions.copy.phases import Phase
 from partitions.object_stores.seam import (
     ObjectInfo,
     ObjectListing,
@@ -53,6 +54,7 @@ class Process:
     """It is the network, the object store and the source of one command."""
 
     def __init__(self, world):
+        self.phase = Phase()
         self.world, self.random = world, world.random
         self.clock_error_ms = self.random.choice([0, 0, DAY_MS, -DAY_MS, 400 * DAY_MS])
         self.repository = Repository(self, self)
