@@ -180,6 +180,9 @@ class TestHolding:
             tokens.append(int(result.out))
         assert tokens[0] < tokens[1]
         assert meta("lock", "cron", "--", "sh", "-c", "exit 7").code == 7
+        assert meta("lock", "cron", "--ttl", "5", "--", "sh", "-c", "exit 7").code == 7
+        assert meta("lock", "cron", "--ttl", "5", "sh", "-c", "exit 7").code == 7
+        assert meta("lock", "cron", "--tll", "5", "true").code == ExitCode.USAGE
         assert meta("lock", "cron", "no-such-program").code == ExitCode.PRECONDITION
         assert meta("lock", "--tll", "5", "cron").code == ExitCode.USAGE
 

@@ -36,11 +36,33 @@ ttl_option = click.option(
     help="The lease's time-to-live. If this machine fails or is cut off, others can take over "
     "after this time.",
 )
-_WITH_COMMAND = {"allow_interspersed_args": False}
+
+
+class _WithCommand(click.Command):
+    """Takes options before and after NAME. Those after the first word of COMMAND are its own."""
+
+    allow_interspersed_args = False
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        before, rest = self._split(ctx, args)
+        if len(rest) > 1 and rest[1].startswith("-") and rest[1] != "--" and "--" not in before:
+            after, command = self._split(ctx, rest[1:])
+            separator = [] if after[-1:] == ["--"] else ["--"]
+            args = [*before, *after, *separator, rest[0], *command]
+        return super().parse_args(ctx, args)
+
+    def _split(self, ctx: click.Context, args: list[str]) -> tuple[list[str], list[str]]:
+        """Split `args` into the leading options and the rest."""
+        values, _, _ = self.make_parser(ctx).parse_args(list(args))
+        if not isinstance(values.get("name"), str):
+            return args, []
+        command = values.get("command")
+        count = 1 + (len(command) if isinstance(command, tuple) else 0)
+        return args[:-count], args[-count:]
 
 
 @click.command(
-    context_settings=_WITH_COMMAND,
+    cls=_WithCommand,
     epilog="Example: quorate meta lock nightly ./backup.sh    or, until Ctrl-C: "
     "quorate meta lock nightly",
 )
@@ -75,7 +97,7 @@ def lock(
 
 
 @click.command(
-    context_settings=_WITH_COMMAND,
+    cls=_WithCommand,
     epilog="Example: quorate meta elect scheduler ./scheduler    or, to show the leader: "
     "quorate meta elect --show scheduler",
 )
