@@ -10,7 +10,9 @@ from __future__ import annotations
 import threading
 from abc import ABCMeta
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
 from functools import cache, partial, wraps
+from ipaddress import IPv6Address
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -504,6 +506,9 @@ class SyncObj(metaclass=_StartAfterInit):
 
 def _address(node: str | Node) -> str:
     address = str(node.id if isinstance(node, Node) else node)
+    host, _, port = address.rpartition(":")
+    with suppress(ValueError):  # PySyncObj writes an IPv6 address without brackets.
+        address = f"[{IPv6Address(host)}]:{port}"
     check_address(address)
     return normal(address)
 

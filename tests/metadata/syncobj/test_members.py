@@ -23,6 +23,7 @@ from metadata.syncobj import (
     replicated,
 )
 from metadata.syncobj.host import DROPPED, NOT_ADDED
+from metadata.syncobj.syncobj import _address
 from raftlog import free_ports
 from raftlog.errors import Misconfigured
 from tests.live.waiting import wait_for
@@ -247,3 +248,7 @@ def test_a_lost_directory(tmp_path: Path) -> None:
     assert counters[2].inc(sync=True, timeout=PATIENCE_S) == 2
     for program in programs:
         program.destroy_synchronous()
+
+
+def test_an_ipv6_address_needs_no_brackets() -> None:
+    assert _address("::1:4321") == _address("[::1]:4321") == "[::1]:4321"
