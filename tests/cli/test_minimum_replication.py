@@ -101,3 +101,8 @@ def test_a_copy_gets_the_targets_minimum_unless_a_factor_is_named(site):
     left_out = []
     assert settings.accepted(source.settings, broker_definition, (), left_out.append) == {}
     assert left_out[0].startswith("min.replication.factor=3 is left out")
+
+
+def test_a_minimum_above_the_number_of_brokers_gets_a_warning(site):
+    results = [site.command(f"config set --cluster min.replication.factor={n}") for n in (3, 4)]
+    assert [(each.code, "exceeds" in each.err) for each in results] == [(0, False), (0, True)]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from typing import NamedTuple, TypedDict
 
 from partitions import wire
@@ -12,6 +13,7 @@ from partitions.errors import ErrorCode
 from partitions.tools.admin.cluster_description import brokers
 from partitions.tools.admin.connecting import doing
 from partitions.tools.errors import Failed, NotFound
+from partitions.tools.notices import note
 
 TOPIC, BROKER, GROUP = ConfigOwnerType.TOPIC, ConfigOwnerType.BROKER, ConfigOwnerType.GROUP
 
@@ -144,6 +146,18 @@ async def alter(
             # There is no such broker; or it is one of Apache Kafka, which checks its own settings.
             to = await _address(client, owner)
             await configs.edit(client, owner.kind, edits, to, validate_only=validate_only)
+    for change in changes:
+        if change.name == "min.replication.factor" and (change.value or "").isdecimal():
+            await _warn_of_minimum(client, int(change.value or ""))
+
+
+async def _warn_of_minimum(client: Client, minimum: int) -> None:
+    with suppress(ClientError):  # The change has been made.
+        if (count := len(await brokers(client))) < minimum:
+            note(
+                f"quorate: warning: min.replication.factor={minimum} exceeds the number of "
+                f"brokers ({count}), so no topic can be created until more have joined"
+            )
 
 
 def _row(entry: wire.describe_configs.DescribeConfigsResourceResult) -> SettingRow:
