@@ -27,7 +27,8 @@ READY_S: Final = 60.0
 STARTING_S: Final = 8.0
 STOP_S: Final = 15.0
 POLL_S: Final = 0.1
-LOG_LINE_MAX: Final = 300
+LOG_END_BYTES: Final = 1000
+LOG_END_LINES: Final = 5
 
 
 class Processes:
@@ -171,9 +172,10 @@ class Processes:
     def _last_words(self, node: int) -> str:
         path, lines = self.directory / f"{node}.log", []
         with suppress(OSError), path.open("rb") as log:
-            log.seek(max(0, path.stat().st_size - LOG_LINE_MAX))
-            lines = log.read(LOG_LINE_MAX).decode(errors="replace").strip().splitlines()
-        return f"see {path}, which ends: {lines[-1].strip()}" if lines else f"see {path}"
+            log.seek(max(0, path.stat().st_size - LOG_END_BYTES))
+            lines = log.read(LOG_END_BYTES).decode(errors="replace").strip().splitlines()
+        end = " | ".join([line.strip() for line in lines if line.strip()][-LOG_END_LINES:])
+        return f"see {path}, which ends: {end}" if end else f"see {path}"
 
     def leader(self) -> int | None:
         return None

@@ -2,6 +2,7 @@
 
 A read must contain the additions that were acknowledged before it began. It may contain any other
 that began before it completed, and did not fail. So it has a lower and an upper bound.
+Until a negative addition has begun, a process also never reads less than it has read before.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ def judge(history: Iterable[Op]) -> Verdict:
     """`begun` sums the additions that were invoked so far and do not fail, and `done` those that
     were acknowledged. Each has one sum of the positive amounts, and one of the negative ones."""
     running: dict[int | str, tuple[Op, int, int]] = {}
+    last_read: dict[int | str, int] = {}
     wrong: list[str] = []
     number = reads = count = 0
     for op in history:
@@ -45,6 +47,9 @@ def judge(history: Iterable[Op]) -> Verdict:
             # The lowest possible sum has the increments acknowledged before the read began, and
             # every decrement begun by its end. The highest is the mirror image.
             low, high = up + begun[1], down + begun[0]
+            if not begun[1]:
+                low = max(low, last_read.get(op.process, 0))
+                last_read[op.process] = min(op.value or 0, high)
             if not low <= (op.value or 0) <= high and (count := count + 1) <= EXAMPLES_MAX:
                 who = f"process {op.process}'s read at {invoke.time / 1e9:.6f} s"
                 wrong.append(f"{who} returned {op.value}, but the counter was {low} to {high}")

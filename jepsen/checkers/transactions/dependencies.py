@@ -100,9 +100,9 @@ class HistoryTransactions:
             number, value = running.pop(process)
             if type_ == OK:
                 first[number], last[process], value = len(first), number, op.value
-            yield number, type_, value
+            yield number, type_, value if type_ == OK else _with_empty_reads(value)
         for number, value in running.values():
-            yield number, INFO, value
+            yield number, INFO, _with_empty_reads(value)
 
     def _admits(self, op: Op, names: set[str]) -> bool:
         parts = op.value if op.type == INVOKE and isinstance(op.value, list) else []
@@ -179,3 +179,10 @@ def of_versions(
             if reader != writer:
                 yield writer, reader, WR, key, value, None
         old, before, saw = value, writer, by
+
+
+def _with_empty_reads(parts: Any) -> Any:
+    """Complete Elle's short form `["r", key]` of a read without a result."""
+    if not isinstance(parts, list):
+        return parts
+    return [[*part, None] if isinstance(part, list) and len(part) == 2 else part for part in parts]
