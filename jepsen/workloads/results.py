@@ -63,7 +63,8 @@ def _same_parts(request: Any, result: Any) -> bool:
     the same order, with the same keys and written values."""
     if len(request) != len(result):
         return False
-    for (f, key, value), done in zip(request, result, strict=True):
+    for part, done in zip(request, result, strict=True):
+        f, key, value = part if len(part) != 2 else (*part, None)  # Elle has short reads.
         if f != done[0] or key != done[1] or (f != "r" and value != done[2]):
             return False
     return True
