@@ -8,13 +8,16 @@ from __future__ import annotations
 
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from cli.commands.queue.worker import QueueWorker
 from cli.debug_bundle import groups as bundled_groups
 from partitions.client import TopicPartition, offsets, records
 from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.resets import set_offsets
+from partitions.client.groups.share_consumer import ACCEPT, ShareConsumer
 from partitions.copy.backup.plan import RestoreSelection
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.restore import BackupRestore, RestoreOptions
@@ -97,6 +100,16 @@ def groups_of_a_debug_bundle(site):
     assert all(each["offsets"] for each in found) and len(found) == 2 * site.size
 
 
+def queue_worker(site):
+    """Run a job from each partition of `wide`. All commands end together."""
+    client = site.network().client(site.cluster)
+    member = ShareConsumer(client, "wide", "worker", "wide", lambda error: None)
+    pool = SimpleNamespace(submit=lambda run: run())
+    worker = QueueWorker(member, lambda message: ACCEPT, pool, site.size)
+    worker.work(lambda: worker.finished[ACCEPT] < site.size)
+    site.run(member.close())
+
+
 def applying(text):
     def apply(site):
         site.declare("file", text)
@@ -134,6 +147,7 @@ ROWS = {
         '[queues.n{0}]\npartitions = 1\n[rooms."d{0}"]\ntarget = "n{0}"\n'
     ),
     "apply, to change": applying('[topics.t{0}]\npartitions = 4\nconfig.retention.ms = "9d"\n'),
+    "queue work": queue_worker,
     "group delete": "group delete g{}",
 }
 """What is counted, in this order. A row is a command, in which `g{}` stands for g0, g1 and so on,
