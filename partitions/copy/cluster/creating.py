@@ -22,7 +22,7 @@ PARTITIONS_MAX: Final = 500
 ready within one timeout."""
 
 
-class NewTopic(NamedTuple):
+class NewCopy(NamedTuple):
     """The copy to create of a source's topic."""
 
     source: SourceTopic
@@ -30,9 +30,9 @@ class NewTopic(NamedTuple):
     settings: Mapping[str, str]
 
 
-def in_batches(topics: Iterable[NewTopic]) -> Iterator[list[NewTopic]]:
+def in_batches(topics: Iterable[NewCopy]) -> Iterator[list[NewCopy]]:
     """Split the topics into lists that each fit one request."""
-    batch: list[NewTopic] = []
+    batch: list[NewCopy] = []
     partitions = 0
     for topic in topics:
         size = len(topic.source.partitions)
@@ -46,7 +46,7 @@ def in_batches(topics: Iterable[NewTopic]) -> Iterator[list[NewTopic]]:
 
 
 async def create(
-    client: Client, topics: Sequence[NewTopic], *, validate_only: bool
+    client: Client, topics: Sequence[NewCopy], *, validate_only: bool
 ) -> dict[str, ClientError]:
     """Create the topics that do not exist, and return the error of each refused one by name.
 
@@ -94,7 +94,7 @@ async def once_listed(
     return present
 
 
-def _creatable(topic: NewTopic) -> wire.create_topics.CreatableTopic:
+def _creatable(topic: NewCopy) -> wire.create_topics.CreatableTopic:
     schema = wire.create_topics
     return schema.CreatableTopic(
         name=topic.source.name,

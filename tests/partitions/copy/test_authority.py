@@ -31,8 +31,8 @@ from partitions.copy.model import (
 )
 from partitions.errors import ErrorCode
 from tests.partitions.copy.kit import committed, mutate
+from tests.partitions.copy.pair import PLACE, everything
 from tests.partitions.copy.test_hidden import show
-from tests.partitions.copy.test_mirror import PLACE, everything
 from tests.partitions.copy.test_standby import SECURE, Standby
 
 TOPIC, GROUP, LITERAL, PREFIXED, DENY, ALLOW = 2, 3, 3, 4, 2, 3

@@ -15,7 +15,7 @@ from partitions.copy.model import JOURNAL, TopicSelection
 from partitions.errors import ErrorCode
 from partitions.records import Record
 from tests.partitions.copy.kit import mutate, values
-from tests.partitions.copy.test_mirror import everything
+from tests.partitions.copy.pair import everything
 from tests.partitions.copy.test_standby import SECURE, Standby
 
 WAIT_S = 20

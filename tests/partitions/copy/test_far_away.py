@@ -7,7 +7,7 @@ from partitions.copy.cluster.target import RECHECK_S
 from partitions.copy.mirror.groups import GroupFollower
 from partitions.copy.mirror.promotion import Promotion
 from tests.partitions.copy.kit import pause
-from tests.partitions.copy.test_mirror import Pair, everything
+from tests.partitions.copy.pair import Pair, everything
 
 
 def test_a_slow_check_of_all_groups_is_not_repeated_in_every_cycle(monkeypatch):

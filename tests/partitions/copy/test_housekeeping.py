@@ -24,8 +24,8 @@ from partitions.records import Record
 from partitions.testing.reading import bounds, latest, visible
 from partitions.testing.transactions import SimCommitter
 from tests.partitions.copy.kit import COMPACTED, SECOND_US, compact, mutate, snapshot, tell, values
+from tests.partitions.copy.pair import everything
 from tests.partitions.copy.stories import settings_of
-from tests.partitions.copy.test_mirror import everything
 from tests.partitions.copy.test_rewinds import cycles_of
 
 T0 = TopicPartition("t", 0)

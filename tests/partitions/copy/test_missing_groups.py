@@ -20,7 +20,7 @@ from partitions.copy.model import missing_groups_fault
 from partitions.copy.phases import for_each
 from partitions.internal_topics import CONSUMER_OFFSETS
 from tests.partitions.copy.kit import SECOND_US, committed, mutate, pause, values
-from tests.partitions.copy.test_mirror import PLACE, Pair
+from tests.partitions.copy.pair import PLACE, Pair
 
 FAULT = missing_groups_fault(["g"])
 UNNAMED = missing_groups_fault([])

@@ -23,8 +23,8 @@ from partitions.records import Record
 from partitions.registry import records as registry_records
 from partitions.testing.reading import visible
 from tests.partitions.copy.kit import COMPACTED, SECOND_US, committed, mutate, pause, values
+from tests.partitions.copy.pair import PLACE, Pair, everything
 from tests.partitions.copy.test_hidden import ACLS, show
-from tests.partitions.copy.test_mirror import PLACE, Pair, everything
 
 SECURE = ACLS | {"allow.everyone.if.no.acl.found": "true", "super.users": "User:ANONYMOUS"}
 

@@ -12,7 +12,7 @@ from partitions.copy.model import JOURNAL, CopyFaultKind
 from partitions.records import Record
 from partitions.testing.reading import bounds, latest, visible
 from tests.partitions.copy.kit import COMPACTED, mutate
-from tests.partitions.copy.test_mirror import everything
+from tests.partitions.copy.pair import everything
 from tests.partitions.copy.test_standby import Standby
 
 

@@ -108,6 +108,7 @@ NOT_COMPARED = {
         "unnamed": "it is stored empty",
         "omitted": "those of the restored point are reported, and the other's cost nothing",
         "denied": "it is a part of `omitted`",
+        "missing_groups": "a message about them is a part of `denied`",
         "unseen": "it says what cannot be compared",
     },
     SourceTopic: {
