@@ -24,6 +24,8 @@ class _Background:
         self.failure: Exception | None = None
         """The error that ended the tasks. An exception during their start is kept unchanged, and a
         later failure of a task is wrapped in Closed."""
+        self.exit: SystemExit | None = None
+        """The `sys.exit` of a signal handler that has interrupted one of the tasks."""
         self.nursery: trio.Nursery
         self.scope = trio.CancelScope()
         """Cancelling this scope stops the background tasks. It is created before their nursery,
@@ -39,15 +41,23 @@ class _Background:
                     self.begun.set()
                     await trio.sleep_forever()
         except Exception as error:
-            self.failure = _only(error)
-            if self.begun.is_set():
-                self.failure = closed_by(self.failure)
-                self.block.cancel()  # first: calls of the block are cancelled, and do not fail
-                self._on_failure(self.failure)
+            self._fail(_only(error))
+        except BaseException as error:
+            self.exit = _exit_in(error)
+            if self.exit is None:
+                raise
+            self._fail(Closed("the store has ended: the program has called sys.exit"))
         finally:
             self.begun.set()
             self.ended.set()
             self.block.cancel()
+
+    def _fail(self, error: Exception) -> None:
+        self.failure = error
+        if self.begun.is_set():
+            self.failure = closed_by(error)
+            self.block.cancel()  # first: calls of the block are cancelled, and do not fail
+            self._on_failure(self.failure)
 
     def failed(self) -> Exception | None:
         """If the background tasks have stopped, return the error that the `async with` statement
@@ -68,7 +78,8 @@ async def background(
     """Run the `with` block once `begin` has started its tasks, and cancel them when it ends.
 
     Exceptions of `begin` are raised unchanged. If a task fails later, the block is cancelled, and
-    the failure is raised as a Closed. `on_failure` gets that error at once.
+    the failure is raised as a Closed. `on_failure` gets that error at once. A task's SystemExit
+    is raised itself, because trio would report it as an internal error.
     """
     tasks = _Background(begin, on_failure)
     trio.lowlevel.spawn_system_task(tasks.run)
@@ -81,6 +92,8 @@ async def background(
     finally:
         failure = tasks.failed()
         await tasks.end()
+        if tasks.exit is not None:
+            raise tasks.exit from None
     if failure is not None:
         raise failure
 
@@ -100,6 +113,12 @@ def _text(failure: BaseException) -> str:
     cause = failure.__cause__
     text = str(failure) or type(failure).__name__
     return text if cause is None or str(cause) in text else f"{text}: {_text(cause)}"
+
+
+def _exit_in(error: BaseException) -> SystemExit | None:
+    if isinstance(error, BaseExceptionGroup):
+        return next(filter(None, map(_exit_in, error.exceptions)), None)
+    return error if isinstance(error, SystemExit) else None
 
 
 def _only(error: Exception) -> Exception:
