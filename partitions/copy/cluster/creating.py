@@ -22,7 +22,7 @@ PARTITIONS_MAX: Final = 500
 ready within one timeout."""
 
 
-class NewCopy(NamedTuple):
+class TopicToCreate(NamedTuple):
     """The copy to create of a source's topic."""
 
     source: SourceTopic
@@ -30,9 +30,9 @@ class NewCopy(NamedTuple):
     settings: Mapping[str, str]
 
 
-def in_batches(topics: Iterable[NewCopy]) -> Iterator[list[NewCopy]]:
+def in_batches(topics: Iterable[TopicToCreate]) -> Iterator[list[TopicToCreate]]:
     """Split the topics into lists that each fit one request."""
-    batch: list[NewCopy] = []
+    batch: list[TopicToCreate] = []
     partitions = 0
     for topic in topics:
         size = len(topic.source.partitions)
@@ -46,7 +46,7 @@ def in_batches(topics: Iterable[NewCopy]) -> Iterator[list[NewCopy]]:
 
 
 async def create(
-    client: Client, topics: Sequence[NewCopy], *, validate_only: bool
+    client: Client, topics: Sequence[TopicToCreate], *, validate_only: bool
 ) -> dict[str, ClientError]:
     """Create the topics that do not exist, and return the error of each refused one by name.
 
@@ -94,7 +94,7 @@ async def once_listed(
     return present
 
 
-def _creatable(topic: NewCopy) -> wire.create_topics.CreatableTopic:
+def _creatable(topic: TopicToCreate) -> wire.create_topics.CreatableTopic:
     schema = wire.create_topics
     return schema.CreatableTopic(
         name=topic.source.name,

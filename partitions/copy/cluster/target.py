@@ -332,12 +332,12 @@ class ClusterTarget:
         """Create the topics' copies, unless topics of these names exist. Returns the cause for each
         that the cluster refuses, by name."""
 
-        def copy_of(topic: SourceTopic) -> creating.NewCopy:
+        def copy_of(topic: SourceTopic) -> creating.TopicToCreate:
             copy_state = copy_states.encode(self.copy_state(source, topic))
             given = self.settings_of(topic, defaults) | {imports.SOURCE: copy_state}
-            return creating.NewCopy(topic, self.replicas_of(topic, brokers), given)
+            return creating.TopicToCreate(topic, self.replicas_of(topic, brokers), given)
 
-        async def send(batch: list[creating.NewCopy]) -> dict[str, ClientError]:
+        async def send(batch: list[creating.TopicToCreate]) -> dict[str, ClientError]:
             await self._creating(batch)
             return await creating.create(self._client, batch, validate_only=validate_only)
 
@@ -363,7 +363,7 @@ class ClusterTarget:
             for name, error in errors.items()
         }
 
-    async def _creating(self, batch: Sequence[creating.NewCopy]) -> None:
+    async def _creating(self, batch: Sequence[creating.TopicToCreate]) -> None:
         """Do nothing. This hook runs just before these copies are created, and a mirror overrides
         it to record that it wrote their settings."""
 

@@ -13,7 +13,7 @@ from partitions.client import Client, ClientError, TopicPartition, configs, impo
 from partitions.client.configs import ConfigOwnerType
 from partitions.copy.cluster import copy_states, describing
 from partitions.copy.cluster.copy_states import CopyState
-from partitions.copy.cluster.creating import NewCopy
+from partitions.copy.cluster.creating import TopicToCreate
 from partitions.copy.cluster.journal import (
     COPIES,
     CURRENT,
@@ -364,7 +364,7 @@ class MirrorTarget(ClusterTarget):
         await self.journal.catch_up()
         return found
 
-    async def _creating(self, batch: Sequence[NewCopy]) -> None:
+    async def _creating(self, batch: Sequence[TopicToCreate]) -> None:
         await self._settings.claim([(each.source, each.settings) for each in batch])
 
     async def _change_settings(
