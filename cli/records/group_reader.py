@@ -95,7 +95,7 @@ class GroupReader:
                     self._at_end.discard(partition)
                     self._yielded[partition] = (event.offset() or 0) + 1
                 elif event.error() is not None and self._is_end(event):
-                    self._at_end.add(partition)
+                    self._reach_end(partition, event.offset() or 0)
             if self._left is not None:
                 self._left -= len(batch)
             if self._assigned is None and not told and time.monotonic() - began > SILENT_S:
@@ -176,6 +176,17 @@ class GroupReader:
         if self._left == 0:
             return True
         return self._until_end and self._assigned is not None and self._at_end >= self._assigned
+
+    def _reach_end(self, partition: TopicAndPartition, end: int) -> None:
+        """Note a partition's end, and pass the offsets before it that have nothing to print.
+
+        Transaction markers and aborted records would otherwise remain as the group's lag. A reader
+        that may have jumped to the end commits nothing, so `--from-beginning` still works later.
+        """
+        self._at_end.add(partition)
+        has_read_all = partition in self._yielded or self._start == "earliest"
+        if has_read_all and end > self._yielded.get(partition, 0):
+            self._yielded[partition] = end
 
     def _is_end(self, event: Message) -> bool:
         from confluent_kafka import KafkaError

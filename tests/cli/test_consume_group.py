@@ -114,6 +114,23 @@ def test_no_more_than_is_wanted_is_taken_and_the_end_is_waited_for() -> None:
     assert sum(len(batch) for batch in source) == 3
 
 
+@pytest.mark.parametrize(
+    ("start", "events", "commits"),
+    [
+        ("latest", [Event(0), Event(5, end=True)], [{0: 5}]),
+        ("earliest", [Event(5, end=True)], [{0: 5}]),
+        ("earliest", [Event(0, end=True)], []),
+        ("latest", [Event(5, end=True)], []),
+    ],
+)
+def test_markers_and_aborted_records_at_the_end_leave_no_lag(start, events, commits):
+    member = Member(events)
+    reader = GroupReader("g", ("t",), start, count=None, until_end=True, commit=True)
+    list(reader.settled(reader.batches(member, is_record)))
+    reader.commit_printed(member, TARGET)
+    assert member.commits == commits
+
+
 def test_printed_records_are_committed_before_others_get_the_partition() -> None:
     member = Member([Event(4)])
     reader, source = reading(member)
