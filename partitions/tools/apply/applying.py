@@ -95,11 +95,12 @@ class _Run:
         by_location: dict[str, list[int]] = {}
         for number, step in enumerate(steps):
             by_location.setdefault(step.location, []).append(number)
-        taken = set[int]()
+        begun, taken = set[int](), set[int]()
 
         async def take_in_order(location: str) -> None:
             for number in by_location[location]:
                 if (take := steps[number].take) is not None and not self._dry_run:
+                    begun.add(number)
                     await _take(take, location)
                 taken.add(number)
 
@@ -109,6 +110,9 @@ class _Run:
             with nullcontext() if is_one else waiting_for(text, "a majority of the voters"):
                 work = for_each(self._client, by_location, take_in_order, until_error=True)
                 required(complete(work))
+        except KeyboardInterrupt:
+            _warn_of_unfinished([steps[number] for number in sorted(begun - taken)])
+            raise
         finally:
             for number in sorted(taken):
                 self._report(steps[number])
@@ -121,6 +125,13 @@ class _Run:
             if (change := each._replace(before=None)) not in self.changes:
                 self.changes.add(change)
                 self._on_change(each)
+
+
+def _warn_of_unfinished(steps: Sequence[ApplyStep]) -> None:
+    """Name what these steps change, because brokers carry out requests that they have received."""
+    names = dict.fromkeys(f"{each.kind} {each.name}" for step in steps for each in step.differences)
+    if names:
+        note(f"quorate: interrupted; these may have been changed too: {', '.join(names)}")
 
 
 async def _take(take: Callable[[], Awaitable[object]], location: str) -> None:

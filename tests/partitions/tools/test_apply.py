@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import json
+from contextlib import ExitStack
 from copy import copy
 
 import pytest
 
 from cli.exits import ExitCode
-from partitions.client import Client, ClientError, TopicPartition, topics
+from partitions.client import Address, Client, ClientError, TopicPartition, topics
+from partitions.client.sockets import Sockets
 from partitions.errors import ErrorCode
 from partitions.tools.admin.cluster_description import Levels
 from partitions.tools.apply import applying
 from partitions.tools.apply import topics as comparing
+from partitions.tools.apply.declarations import ApplyStep, Difference
 from partitions.tools.errors import Failed
 from tests.cli.simulated_groups import Broker
 
@@ -188,6 +191,32 @@ def test_a_refusal_to_grow_counts_if_the_partitions_are_missing(apply, broker, m
     result = apply("[topics.first]\n[topics.t]\npartitions = 3")
     assert result.code == ExitCode.FAILED and "topics.t: too many" in result.err
     assert partitions(broker) == {"t": 2}
+
+
+def test_ctrl_c_names_the_changes_that_were_under_way(capsys):
+    async def succeed():
+        pass
+
+    async def interrupt():
+        raise KeyboardInterrupt
+
+    async def in_turn(works):
+        with ExitStack() as stack:
+            for work in works:
+                stack.callback(work.close)
+            return [await work for work in works]
+
+    def step(name, take):
+        row = Difference("topic", name, "create", "partitions", None, "1")
+        return ApplyStep(f"topics.{name}", [row], take, stage="topics")
+
+    network, reported = Sockets("test"), []
+    network.gather = in_turn
+    run = applying._Run(Client(network, [Address("unused", 1)]), reported.append, dry_run=False)
+    with pytest.raises(KeyboardInterrupt):
+        run.take([step("done", succeed), step("sent", interrupt), step("later", succeed)])
+    assert [each.name for each in reported] == ["done"]
+    assert capsys.readouterr().err.endswith("may have been changed too: topic sent\n")
 
 
 def test_a_topic_that_another_file_has_just_created_is_completed(apply, broker, monkeypatch):
