@@ -16,7 +16,7 @@ from cli.commands.queue.commands import CommandRunner, environment
 from cli.commands.queue.starting import CannotStart
 from cli.commands.queue.worker import QueueWorker
 from cli.exits import ExitCode
-from partitions.client import TopicPartition
+from partitions.client import ClientError, FailureStage, TopicPartition
 from partitions.client.groups.share_consumer import (
     ACCEPT,
     REJECT,
@@ -136,6 +136,20 @@ def test_an_isolated_message_runs_alone() -> None:
     with ThreadPoolExecutor(2) as pool:
         QueueWorker(member, run, pool, 2).work(lambda: len(member.acknowledged) < 6)
     assert sorted(member.acknowledged) == list(range(6)) and member.unused
+
+
+@pytest.mark.parametrize(("unknown", "said"), [(False, "is"), (True, "may be")])
+def test_an_acknowledgement_without_a_response_may_have_counted(unknown, said, capsys) -> None:
+    class Member(FakeMember):
+        async def acknowledge(self, each, kind):
+            error = ClientError("the connection was closed", FailureStage.NO_RESPONSE)
+            error.unknown = unknown
+            return error
+
+    member: Any = Member(1)
+    with ThreadPoolExecutor(1) as pool:
+        QueueWorker(member, lambda each: ACCEPT, pool, 1).work(lambda: bool(member.waiting))
+    assert f"{said} delivered again" in capsys.readouterr().err
 
 
 def failing_once(error: CannotStart):

@@ -6,6 +6,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from dataclasses import replace
 from functools import partial
 
 from cli.commands.queue.locks import MessageLocks
@@ -221,14 +222,18 @@ class QueueWorker:
         if refusal is None:
             self._end(message, kind, partial(self._acknowledged, message, kind))
         else:  # It would fail the others of its request, or end a later delivery to this worker.
-            self._acknowledged(message, kind, refusal)
+            self._acknowledged(message, kind, replace(refusal, unknown=False))
 
     def _acknowledged(self, message: AcquiredRecord, kind: int, lost: ClientError | None) -> None:
         if lost is None:
             self.finished[kind] += 1
             return
         where = f"message {message.record.offset} of partition {message.source.partition}"
-        note(f"quorate: {where} is delivered again, because its lock is lost: {told(lost)}")
+        if lost.unknown:
+            outcome = "may be delivered again, because the broker has not confirmed its result"
+        else:
+            outcome = "is delivered again, because its lock is lost"
+        note(f"quorate: {where} {outcome}: {told(lost)}")
 
     def _given_back(
         self, message: AcquiredRecord, error: CannotStart, refused: ClientError | None
