@@ -40,7 +40,7 @@ class NotSent(ConnectionAbortedError):
 
 
 @dataclass(eq=False, slots=True)
-class Call(Generic[R]):
+class PipelinedCall(Generic[R]):
     """One request on a connection, and its outcome."""
 
     request: wire.Request[R]
@@ -67,10 +67,10 @@ class Call(Generic[R]):
         self.wake()
 
 
-AnyCall = Call[wire.Response]
+AnyCall = PipelinedCall[wire.Response]
 
 
-class Pipeline:
+class RequestPipeline:
     """The requests of one connection that wait to be sent, or for their responses."""
 
     def __init__(self, codec: wire.WireClient, *, sends_at_once: bool = False) -> None:

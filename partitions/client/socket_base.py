@@ -21,7 +21,7 @@ from partitions import wire
 from partitions.client import Address, ClientConnection, ClientError, FailureStage
 from partitions.client.dialing import dial, left_s, resolve
 from partitions.client.errors import WHY_CLOSED_AT_ONCE, ClosedAtOnce
-from partitions.client.pipeline import LOGIN_APIS, Call, NotSent, Pipeline
+from partitions.client.pipeline import LOGIN_APIS, NotSent, PipelinedCall, RequestPipeline
 from partitions.client.retry import READS
 from partitions.client.security import Authenticator, Security
 
@@ -86,7 +86,7 @@ class Signal(Protocol):
 
 
 class SocketConnection(ClientConnection):
-    """Opens a socket to one broker, authenticates, and moves the bytes of a `Pipeline`.
+    """Opens a socket to one broker, authenticates, and moves the bytes of a `RequestPipeline`.
 
     Nothing runs in the background. One of the callers is the *reader*: it waits for the socket, and
     reads and writes for all. When it leaves, it wakes the next. Subclasses only say how to wait.
@@ -96,7 +96,7 @@ class SocketConnection(ClientConnection):
         self._network = network
         self._address = address
         codec = wire.WireClient(network.client_id, network.response_bytes_max)
-        self._pipeline = Pipeline(codec)
+        self._pipeline = RequestPipeline(codec)
         self._output = deque[memoryview]()
         """The frames that the socket has not taken yet."""
         self._lock = threading.RLock()
@@ -154,7 +154,7 @@ class SocketConnection(ClientConnection):
         """Send a request when the pipeline allows it, and return the response."""
         await self._let_others_run()
         signal, is_reader = self._signal(), False
-        call: Call[Any] = Call(request, version, timeout_s, alone, signal.set)
+        call: PipelinedCall[Any] = PipelinedCall(request, version, timeout_s, alone, signal.set)
         try:
             self._add(call)
             while call.outcome is None:
@@ -174,12 +174,12 @@ class SocketConnection(ClientConnection):
         response: R = call.result()
         return response
 
-    def _add(self, call: Call[Any]) -> None:
+    def _add(self, call: PipelinedCall[Any]) -> None:
         with self._lock:
             self._pipeline.add(call, time.monotonic())
             self._write()
 
-    def _abandon(self, call: Call[Any], error: BaseException) -> None:
+    def _abandon(self, call: PipelinedCall[Any], error: BaseException) -> None:
         with self._lock:
             if not self._is_cancellation(error):
                 self.close()
@@ -189,7 +189,7 @@ class SocketConnection(ClientConnection):
             if self._output and self._pipeline.first_awaited() is None:
                 self.close()  # otherwise the rest would be sent with some much later request
 
-    async def _read_until(self, call: Call[Any]) -> None:
+    async def _read_until(self, call: PipelinedCall[Any]) -> None:
         """Read and write for all callers, until this one's request has an outcome."""
         with self._using_socket():
             while call.outcome is None:
@@ -328,7 +328,7 @@ class SocketConnection(ClientConnection):
     async def _request_of_login(
         self, request: wire.Request[R], version: int, timeout_s: float
     ) -> R:
-        call: Call[Any] = Call(request, version, timeout_s, True, lambda: None)
+        call: PipelinedCall[Any] = PipelinedCall(request, version, timeout_s, True, lambda: None)
         self._add(call)
         await self._read_until(call)
         if isinstance(call.outcome, NotSent):

@@ -10,7 +10,7 @@ from typing import Any, Final, TypeVar
 
 from partitions import wire
 from partitions.client import Address
-from partitions.client.pipeline import Call, Pipeline
+from partitions.client.pipeline import PipelinedCall, RequestPipeline
 from partitions.testing.tasks import Promise, sleep, spawn, within
 from partitions.testing.world import KAFKA_PORT, SimWorld, host_of, node_of
 from raftlog.seams import Timer
@@ -94,7 +94,7 @@ class SimConnection:
         self._world = network.world
         self._node = node
         codec = wire.WireClient(network.client_id)
-        self._pipeline = Pipeline(codec, sends_at_once=network.sends_at_once)
+        self._pipeline = RequestPipeline(codec, sends_at_once=network.sends_at_once)
         self._opened: Promise[Stream[bytes] | None] | None = None
         self._stream: Stream[bytes] | None = None
         self._depths = deque[int]()
@@ -121,7 +121,9 @@ class SimConnection:
         self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False
     ) -> Awaitable[R]:
         done = Promise[None]()
-        call: Call[Any] = Call(request, version, timeout_s, alone, partial(done.resolve, None))
+        call: PipelinedCall[Any] = PipelinedCall(
+            request, version, timeout_s, alone, partial(done.resolve, None)
+        )
         if self._stream is None:
             call.finish(ConnectionError(_CLOSED))
         else:
@@ -134,7 +136,7 @@ class SimConnection:
             self._stream.close()
         self._end()
 
-    async def _result(self, call: Call[R], done: Promise[None]) -> R:
+    async def _result(self, call: PipelinedCall[R], done: Promise[None]) -> R:
         await done
         if isinstance(call.outcome, OSError):
             self._network.failures += 1

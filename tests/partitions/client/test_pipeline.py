@@ -15,7 +15,13 @@ import trustme
 
 from partitions import wire
 from partitions.client import NO_RETRY, Client
-from partitions.client.pipeline import IN_FLIGHT_BYTES_MAX, IN_FLIGHT_MAX, Call, NotSent, Pipeline
+from partitions.client.pipeline import (
+    IN_FLIGHT_BYTES_MAX,
+    IN_FLIGHT_MAX,
+    NotSent,
+    PipelinedCall,
+    RequestPipeline,
+)
 from partitions.client.retry import may_overlap
 from partitions.client.security import Security
 from partitions.client.sockets import Sockets, run
@@ -41,10 +47,10 @@ class Line:
     """A pipeline, and a broker that responds when it is told to."""
 
     def __init__(self):
-        self.pipeline, self.unanswered, self.now_s = Pipeline(wire.WireClient("test")), [], 0
+        self.pipeline, self.unanswered, self.now_s = RequestPipeline(wire.WireClient("test")), [], 0
 
     def add(self, request=READ, timeout_s=10, alone=False):
-        call = Call(request, 0, timeout_s, alone, lambda: None)
+        call = PipelinedCall(request, 0, timeout_s, alone, lambda: None)
         self.pipeline.add(call, self.now_s)
         self.unanswered += self.pipeline.start(self.now_s)
         return call
