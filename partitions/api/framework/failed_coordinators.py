@@ -6,25 +6,29 @@ The coordinator's guard logs the traceback, but knows neither the request nor it
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any, Final, TypeVar
+from typing import Final, Protocol, TypeVar
 
 from partitions.api.framework.context import RequestContext
-from partitions.coordinators.runtime.coordinators import Coordinators
 from partitions.wire import ApiKey
 from raftlog.logs import get_logger
 
 log = get_logger()
 
+Q = TypeVar("Q")
 T = TypeVar("T")
 _IDS: Final = ("group_id", "transactional_id")
 
 
+class _CountsFailures(Protocol):
+    failure_count: int
+
+
 def naming_senders(
-    handler: Callable[[RequestContext, Any], T], kinds: Sequence[Coordinators[Any]]
-) -> Callable[[RequestContext, Any], T]:
+    handler: Callable[[RequestContext, Q], T], kinds: Sequence[_CountsFailures]
+) -> Callable[[RequestContext, Q], T]:
     """Wrap a handler, so that it logs its request's sender if a coordinator fails in the call."""
 
-    def handle(context: RequestContext, request: Any) -> T:
+    def handle(context: RequestContext, request: Q) -> T:
         before = sum([kind.failure_count for kind in kinds])
         try:
             return handler(context, request)

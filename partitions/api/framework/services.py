@@ -14,7 +14,7 @@ from metadata.quorum.description import QuorumView
 from metadata.settings import ConfigEntry
 from partitions.api.framework.authorization import Access
 from partitions.coordinators.groups.share.share_partition import ShareLimits
-from partitions.coordinators.runtime.coordinators import Pauses
+from partitions.coordinators.runtime.coordinators import LoadingPauses
 from partitions.errors import ErrorCode
 from partitions.health_causes import HealthWarning
 from partitions.loggers import Loggers
@@ -173,7 +173,7 @@ class Partitions(Protocol):
         """Return the newest known leader of a Raft group with its term, or None."""
 
     @property
-    def coordinator_pauses(self) -> Pauses | None:
+    def coordinator_pauses(self) -> LoadingPauses | None:
         """Keeps partitions away from brokers whose coordinators for them have failed."""
 
     def leader_term(self, group: int) -> int:

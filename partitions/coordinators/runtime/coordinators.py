@@ -64,7 +64,7 @@ class Leaders(Protocol):
         """The watchers that are called whenever this broker learns of a new leader."""
 
 
-class Pauses(Protocol):
+class LoadingPauses(Protocol):
     """Keeps a partition's leadership away from this broker while that does not load it."""
 
     def announce(self, group: int, end_us: int) -> None:
@@ -112,7 +112,7 @@ class Coordinators(Generic[C]):
         """Set by the broker. It ends this broker's term as the leader of a Raft group."""
         self.failure_count = 0
         """How often any of these coordinators has failed since the broker's start."""
-        self.pauses: Pauses | None = None
+        self.pauses: LoadingPauses | None = None
         """Set by the broker."""
 
     def _make(self, replica: Replica) -> C:
