@@ -40,7 +40,7 @@ class Cluster:
     async def open(self, timeout_s: float) -> None:
         pass
 
-    async def request(self, question: Any, version: int, timeout_s: float) -> Any:
+    async def request(self, question: Any, version: int, timeout_s: float, alone: bool) -> Any:
         answers = {
             ApiKey.METADATA: self._topics,
             ApiKey.ALTER_PARTITION_REASSIGNMENTS: lambda: self._assign(question),

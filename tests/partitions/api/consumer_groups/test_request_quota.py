@@ -10,12 +10,21 @@ from metadata.cluster.records import QuotaEntity
 from partitions import wire
 from partitions.coordinators.groups.assigned.group import AssignedGroup
 from partitions.security.quotas import QuotaWindows
-from tests.partitions.api.consumer_groups.test_consumer_protocol import join_request
 from tests.partitions.api.groupkit import ask, coordinating
 from tests.partitions.api.streams_groups.kit import heartbeat_request
 
 JOINS = {
-    "consumer": (1, join_request()),
+    "consumer": (
+        1,
+        wire.consumer_group_heartbeat.ConsumerGroupHeartbeatRequest(
+            group_id="new",
+            member_id="one",
+            member_epoch=0,
+            rebalance_timeout=60_000,
+            subscribed_topic_names=["t"],
+            topic_partitions=[],
+        ),
+    ),
     "share": (
         1,
         wire.share_group_heartbeat.ShareGroupHeartbeatRequest(
