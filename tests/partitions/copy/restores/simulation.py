@@ -121,6 +121,7 @@ class Run:
         self.site = Site(seed, settings=BROKERS | ACLS_ON)
         self.source = Source(self.site, self.random, self.log)
         self.counts = Counter()
+        self._break_chance = Random(f"breaks/{seed}").choice(network.BREAK_CHANCES)
         self._is_verbose = is_verbose
         self._numbers = count()
         self._created = []
@@ -170,8 +171,10 @@ class Run:
             each: f"{ever[each].name if each in ever else each}.{next(self._numbers)}"
             for each in command.topics
         }
+        process = self.site.process()
+        process.break_chance = self._break_chance
         try:
-            done = await self.site.restore(
+            done = await process.restore(
                 topics=names,
                 time_ms=command.time_ms,
                 all_records=command.all_records,
@@ -184,6 +187,7 @@ class Run:
             losses = [error.loss] if isinstance(error, NoRecords) else []
             return Outcome(command, losses, is_refused=True)
         assert not done.faults, done.faults
+        self.counts["broken connections"] += process.breaks
         outcome = Outcome(command, done.findings)
         for each in done.findings:
             self.log("differs:" if each.is_difference else "notice:", each)
