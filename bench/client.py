@@ -101,7 +101,10 @@ def consume(options: dict[str, Any]) -> dict[str, Any]:
     while not times or time.perf_counter() < begin + options["seconds"]:
         read()
         times += 1
-    return {"per_second": times * options["records"] / (time.perf_counter() - begin)}
+    return {
+        "per_second": times * options["records"] / (time.perf_counter() - begin),
+        "all_records": (1 + times) * options["records"],
+    }
 
 
 def latency(options: dict[str, Any]) -> dict[str, Any]:

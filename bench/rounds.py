@@ -20,6 +20,8 @@ GAIN = 1.05
 WARMING_ROUNDS_MAX = 15
 
 Figures = dict[str, float]
+CPU_PER_MIB = "cpu_per_mib_us"
+"""The figure with the brokers' CPU time for a MiB of values."""
 
 
 def is_rate(figure: str) -> bool:
@@ -37,7 +39,7 @@ def is_warm(rounds: Sequence[Figures]) -> bool:
     return bool(earlier) and all(
         best(last, figure) <= GAIN * best(earlier, figure)
         for figure in last[0]
-        if is_rate(figure) or "p50" in figure or figure == "cpu_us"
+        if is_rate(figure) or "p50" in figure or figure in ("cpu_us", CPU_PER_MIB)
     )
 
 

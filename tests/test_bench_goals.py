@@ -10,12 +10,12 @@ from functools import partial
 
 import pytest
 
-from bench.goals import builds, report
+from bench.goals import brokers, builds, report
 from bench.goals.brokers import KAFKA, SYNCING_KAFKA
 from bench.goals.report import Side
 from bench.goals.rows import ROWS, Line, Row
 from bench.goals.run import Options, Run
-from bench.goals.systems import System
+from bench.goals.systems import System, Turn
 from jepsen.clients.client import Unsuitable
 
 
@@ -37,6 +37,17 @@ def test_a_rate_has_to_reach_its_goal_and_a_time_has_to_stay_below_it():
         *(f"at most 1 x {builds.RELEASE}", "yes, **no**", "400 us", "2.00 x, 2.50 x"),
         *("4.00 ms; 0.20 x, 0.25 x", "900 us; 0.89 x, 1.11 x"),
     ]
+
+
+def test_a_row_for_throughput_has_the_cpu_time_for_a_mib(monkeypatch, tmp_path):
+    def load(turn, partitions, **options):
+        turn.figures["cpu_s"] = 0.6
+        return {"per_second": 1000, "delivered": 50 * 1024}
+
+    monkeypatch.setattr(brokers, "_load", load)
+    found = ROWS["produce-1k"].measure(Turn(System(tmp_path), 1))
+    line = report.lines("produce-1k", {"compiled": Side(rounds=[found])})[1]
+    assert line.startswith("| The same, the brokers' time for a MiB | Kafka: n/a | 12.0 ms |")
 
 
 def test_the_kafka_that_syncs_is_the_same_one_and_is_warmed_with_its_own_load(

@@ -7,12 +7,15 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 
 /**
- * Reads a topic again and again, and prints the records per second. kafka-consumer-perf-test reads
- * a topic only once, so it would need gigabytes to measure anything but the start of its JVM.
+ * Reads a topic again and again. It prints the records per second, and the number of all records,
+ * including those of the warm-up. kafka-consumer-perf-test reads a topic only once, so it would need
+ * gigabytes to measure anything but the start of its JVM.
  *
  * <p>Arguments: bootstrap, topic, partitions, records, bytes of a fetch, seconds of warm-up, seconds.
  */
 public class Reread {
+    static long allRecords = 0;
+
     public static void main(String[] args) {
         Map<String, Object> settings = Map.of(
             "bootstrap.servers", args[0],
@@ -27,7 +30,8 @@ public class Reread {
             consumer.assign(partitions);
             long records = Long.parseLong(args[3]);
             rate(consumer, records, Double.parseDouble(args[5]));
-            System.out.println(rate(consumer, records, Double.parseDouble(args[6])));
+            double perSecond = rate(consumer, records, Double.parseDouble(args[6]));
+            System.out.println(perSecond + " " + allRecords);
         }
     }
 
@@ -39,6 +43,7 @@ public class Reread {
                 count += consumer.poll(Duration.ofSeconds(1)).count();
             }
         }
+        allRecords += count;
         return count * 1e9 / (System.nanoTime() - begin);
     }
 }

@@ -121,7 +121,8 @@ def _mocked(turn: Turn, partitions: int = MOCK_PARTITIONS, **options: Any) -> Fi
 
 def produce(size: int, turn: Turn, *, tls: bool = False) -> Figures:
     """One producer at full speed."""
-    return _load(turn, PARTITIONS, tls=tls, mode="produce", size=size)
+    found = _load(turn, PARTITIONS, tls=tls, mode="produce", size=size)
+    return found | turn.cpu_per_mib(found["delivered"] * size)
 
 
 def produce_floor(size: int, turn: Turn) -> Figures:

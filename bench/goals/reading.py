@@ -83,7 +83,8 @@ def consume(turn: Turn) -> Figures:
                 reader.rewind()
                 run(reader.read(ENDS, take))
             took, used = time.perf_counter() - begin, time.process_time() - cpu_begin
-    return {"per_second": sum(counts) / took, "client_cores": used / took}
+    found = {"per_second": sum(counts) / took, "client_cores": used / took}
+    return found | turn.cpu_per_mib(sum(counts) * LARGE)
 
 
 def with_librdkafka(turn: Turn, *, tls: bool = False) -> Figures:
@@ -92,7 +93,8 @@ def with_librdkafka(turn: Turn, *, tls: bool = False) -> Figures:
     options.setdefault("librdkafka", {})["max.partition.fetch.bytes"] = fetch_bytes
     options |= {"topic": TOPIC, "partitions": PARTITIONS, "records": sum(ENDS.values())}
     with turn.timed():
-        return client(mode="consume", seconds=turn.seconds, **options)
+        found = client(mode="consume", seconds=turn.seconds, **options)
+    return found | turn.cpu_per_mib(found["all_records"] * LARGE)
 
 
 def with_java(turn: Turn) -> Figures:
@@ -103,7 +105,8 @@ def with_java(turn: Turn) -> Figures:
         done = run_java([JAVA_CONSUMER, turn.system.address, *topic, JAVA_WARM_UP_S, turn.seconds])
     if done.returncode:
         raise SystemExit(f"Java's consumer has failed: {done.stderr[-2000:]}")
-    return {"per_second": float(done.stdout.split()[-1])}
+    per_second, all_records = map(float, done.stdout.split()[-2:])
+    return {"per_second": per_second} | turn.cpu_per_mib(all_records * LARGE)
 
 
 def consume_floor(turn: Turn) -> Figures:

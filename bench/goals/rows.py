@@ -13,7 +13,7 @@ from bench.goals.brokers import KAFKA, LARGE, SMALL, SYNCING_KAFKA
 from bench.goals.builds import EARLIER, RELEASE, build
 from bench.goals.stores import ETCD
 from bench.goals.systems import Start, System, Turn
-from bench.rounds import Figures
+from bench.rounds import CPU_PER_MIB, Figures
 from bench.store.meta import asked
 
 FLOOR = "floor"
@@ -65,13 +65,21 @@ def _simulate(turn: Turn) -> Figures:
         return turn.system.members.ask()
 
 
-def _produce(size: int, *lines: Line) -> Row:
+def _throughput(title: str, goal: float) -> tuple[Line, ...]:
+    """The client may limit the rate, and so hide a difference that the CPU time shows."""
+    return (
+        Line(title, "per_second", goal),
+        Line("The same, the brokers' time for a MiB", CPU_PER_MIB, None),
+    )
+
+
+def _produce(size: int, title: str, *more: Line) -> Row:
     measure, floor = partial(brokers.produce, size), partial(brokers.produce_floor, size)
-    return Row(brokers.start, KAFKA, measure, floor, lines, OTHERS)
+    return Row(brokers.start, KAFKA, measure, floor, _throughput(title, 1.1) + more, OTHERS)
 
 
 def _rate(title: str, goal: float, measure: Measure, start_ours: Start | None = None) -> Row:
-    lines = (Line(title, "per_second", goal),)
+    lines = _throughput(title, goal)
     return Row(brokers.start, KAFKA, measure, None, lines, (RELEASE,), start_ours=start_ours)
 
 
@@ -110,10 +118,10 @@ def _store(mode: str, callers: int, title: str, *goals: float | None) -> Row:
 
 
 ROWS = {
-    "produce-100": _produce(SMALL, Line("Produce, 100 B", "per_second", 1.1)),
+    "produce-100": _produce(SMALL, "Produce, 100 B"),
     "produce-1k": _produce(
         LARGE,
-        Line("Produce, 1 KiB, the defaults: only quorate syncs", "per_second", 1.1),
+        "Produce, 1 KiB, the defaults: only quorate syncs",
         Line("Memory of three brokers after that", "pss_mib", 0.15),
     ),
     "both-sync": _rate("Produce, 1 KiB, both sync", 1.1, partial(brokers.produce, LARGE))._replace(
@@ -124,7 +132,7 @@ ROWS = {
         KAFKA,
         tools.java_producer,
         None,
-        (Line("Produce, 1 KiB, Java's producer", "per_second", 1.1),),
+        _throughput("Produce, 1 KiB, Java's producer", 1.1),
         OTHERS,
     ),
     "fixed-rate": _steady(
@@ -158,7 +166,7 @@ ROWS = {
         KAFKA,
         reading.consume,
         reading.consume_floor,
-        (Line("Consume, 1 KiB, a reader of batch headers", "per_second", 0.9),),
+        _throughput("Consume, 1 KiB, a reader of batch headers", 0.9),
         (RELEASE,),
     ),
     "consume-librdkafka": _rate("Consume, 1 KiB, librdkafka", 1, reading.with_librdkafka),
@@ -231,3 +239,5 @@ ROWS = {
 _PEERS = (KAFKA, SYNCING_KAFKA, ETCD)
 BY_DEFAULT = [name for name, row in ROWS.items() if row.peer in _PEERS and row.lines[0].goal]
 """The main table. The other rows run when they are named."""
+HEADLINES = ("produce-100", "produce-1k", "consume-librdkafka", "latency")
+"""The loads of the README's table."""

@@ -20,7 +20,7 @@ import click
 from bench.goals import brokers, builds, report
 from bench.goals.brokers import KAFKA, SYNCING_KAFKA
 from bench.goals.report import BUILDS, Results, Side
-from bench.goals.rows import BY_DEFAULT, FLOOR, ROWS, Measure, Row
+from bench.goals.rows import BY_DEFAULT, FLOOR, HEADLINES, ROWS, Measure, Row
 from bench.goals.systems import Key, Systems
 from bench.rounds import Figures, is_warm, warm_up
 from jepsen.clients.client import Unsuitable
@@ -31,6 +31,8 @@ JVM_ROUNDS_MAX = 6
 JVM_WARM_UP_S = 600.0
 JVM_LOAD_S_MAX = 8.0
 """The length of one load of that warm-up. At full speed, it writes gigabytes."""
+HEADLINE_TURNS = 3
+"""How many further turns each of the README's loads has in one cycle of that warm-up."""
 STEADY_S = 20.0
 """At 10 MB/s, this fills three segments of the write-ahead log."""
 ROUND_FACTOR = 4
@@ -140,8 +142,11 @@ class Run:
 
     def _heat(self, key: Key) -> None:
         """A new JVM gets all its loads in turn, so that its compiler has seen every path. Code is
-        compiled after so many calls, which small requests reach soonest."""
-        rows = [ROWS["requests"], *(ROWS[name] for name in self._names if ROWS[name].peer == KAFKA)]
+        compiled after so many calls, which small requests reach soonest. The README's loads get
+        further turns: with only their equal share of the time, Kafka is still getting faster."""
+        loads = [name for name in self._names if ROWS[name].peer == KAFKA]
+        headlines = [name for name in loads if name in HEADLINES]
+        rows = [ROWS[name] for name in ["requests", *loads, *(headlines * HEADLINE_TURNS)]]
         end = time.monotonic() + self._options.warm_up_s
         for row in cycle(rows):
             if time.monotonic() >= end:

@@ -12,7 +12,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from bench.cluster import becomes_idle, cpu_of
-from bench.rounds import Figures
+from bench.reference import MIB
+from bench.rounds import CPU_PER_MIB, Figures
 from bench.security.listener import Listener
 from bench.store.meta import Members
 
@@ -83,6 +84,13 @@ class Turn:
             cpu_s=_cpu_s(own) - own_s,
             others_cores=(_cpu_s(self.others) - others_s) / (time.monotonic() - begin),
         )
+
+    def cpu_per_mib(self, value_bytes: float) -> Figures:
+        """Return the system's CPU time for a MiB of values, once `timed` has ended.
+
+        That time begins before the client starts, so `value_bytes` includes the client's warm-up.
+        """
+        return {CPU_PER_MIB: 1e6 * self.figures["cpu_s"] / (value_bytes / MIB)}
 
 
 def _cpu_s(pids: Sequence[int]) -> float:

@@ -64,7 +64,9 @@ def _paced(per_second: int, turn: Turn, topic: str) -> Figures:
 def java_producer(turn: Turn) -> Figures:
     """`kafka-producer-perf-test.sh` at full speed, with the defaults of Java's producer. Its own
     JVM is new, so it first sends as many records that are not counted."""
-    return on_new_topic(turn, PARTITIONS, partial(_java, turn))
+    records = round(JAVA_PER_SECOND * turn.seconds)
+    found = on_new_topic(turn, PARTITIONS, partial(_java, turn, records))
+    return found | turn.cpu_per_mib(2 * records * LARGE)
 
 
 def run_java(
@@ -78,8 +80,7 @@ def run_java(
     return _run(["java", "-Xmx512m", "-cp", f"{jars.JARS}/*", *map(str, program)], options)
 
 
-def _java(turn: Turn, topic: str) -> Figures:
-    records = round(JAVA_PER_SECOND * turn.seconds)
+def _java(turn: Turn, records: int, topic: str) -> Figures:
     return {"per_second": java_records_per_second(turn.system.address, topic, records)}
 
 
