@@ -16,7 +16,7 @@ CHECKS  = $(BIN)/python .ci/checks.py $(GO_ON) $(if $(filter-out 0,$(RESUME)),--
 BOTH    = $(CHECKS) $(1) $(if $(GO_ON),;,&&) code=$$? && $(CHECKS) --level guards $(2) && exit $$code
 SWARM   = -m cli.main jepsen simulate --scenario swarm --time-limit $(or $(MINUTES),10)m $(if $(SEED),--seed $(SEED))
 
-.PHONY: quorum help compiled compiled-test quick test guards verify fix generate docs constraints unit sim mutants brokers-sim swarm live soak fuzz rolling matrix groups-soak interop jepsen bench endurance clean
+.PHONY: quorum help compiled compiled-test quick test guards verify fix generate docs constraints unit sim mutants brokers-sim swarm live soak fuzz rolling matrix groups-soak interop jepsen bench endurance last-release clean
 .DELETE_ON_ERROR:
 
 quorum: $(VENV)/.installed$(if $(findstring --registry,$(ARGS)),-registry) ## install what is missing, run a cluster on loopback, and compile meanwhile for the next start; ARGS=options of `quorate dev`
@@ -137,6 +137,13 @@ bench: $(VENV)/.installed-dev       ## the table beside Apache Kafka and etcd (P
 
 endurance: $(VENV)/.installed-dev   ## all features at once on slow disks; nothing may be lost, grow or slow down: MINUTES=60 PARTITIONS=200 RATE=50, LEAK=heap plants a leak
 	@$(BIN)/python -m bench.endurance
+
+last-release: $(VENV)/.installed   ## install the last release into build/last-release, to run it beside this checkout
+	$(PYTHON) -m venv --clear build/last-release
+	$(BIN)/python -c 'import pathlib, tests.releases as r; r.last_release(pathlib.Path("build/last-release/code"))'
+	PIP_CONSTRAINT=$(CONSTRAINTS) PIP_BUILD_CONSTRAINT=$(CONSTRAINTS) build/last-release/bin/python -m pip install --quiet \
+		--disable-pip-version-check './build/last-release/code[console,registry]'
+	@build/last-release/bin/quorate --version
 
 clean:                              ## remove what the tools left behind, .venv included
 	rm -rf $(VENV) build dist .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
