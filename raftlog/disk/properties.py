@@ -321,11 +321,13 @@ def mark_directory(fs: FileSystem, version: int) -> None:
 def was_used(fs: FileSystem) -> bool:
     """Return whether a node has run on this directory.
 
-    An empty `wal` does not count, because it may be the mount point of a new disk.
+    An empty `wal` does not count, because it may be the mount point of a new disk. Nor do the
+    entries that a file system or an installer puts there, such as `.snapshot` or `.keep`.
     """
     if fs.exists(known_peers.FILE_NAME):
         return True
-    return fs.exists("wal") and any(name != "lost+found" for name in fs.listdir("wal"))
+    names = fs.listdir("wal") if fs.exists("wal") else []
+    return any(name != "lost+found" and not name.startswith(".") for name in names)
 
 
 def read_properties(fs: FileSystem) -> Properties:

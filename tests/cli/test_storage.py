@@ -60,7 +60,7 @@ def test_a_used_directory_without_its_properties_is_refused(quorate, tmp_path, l
 
 
 def test_mount_points_do_not_make_a_directory_used(quorate: Runner, tmp_path: Path) -> None:
-    for name in ("lost+found", "wal/lost+found", "partitions"):
+    for name in ("lost+found", "wal/lost+found", "wal/.snapshot", "partitions"):
         (tmp_path / name).mkdir(parents=True)
     assert format_(quorate, tmp_path).code == ExitCode.OK
 
