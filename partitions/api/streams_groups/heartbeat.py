@@ -11,7 +11,6 @@ from metadata.cluster.feature_levels import STREAMS_GROUPS
 from metadata.cluster.image import MetadataImage
 from partitions.api.consumer_groups.heartbeats import (
     Heartbeats,
-    has_request_quota,
     member_faults,
     refuse_faults,
     require_access,
@@ -63,7 +62,7 @@ def handle(
     require_access(services, context, request.group_id, topics, STREAMS_GROUPS)
     coordinator, said = (
         services.groups.find(request.group_id),
-        _heartbeat(services, context, request, topology),
+        _heartbeat(context, request, topology),
     )
     fill = partial(_fill, services, context, services.image())
     visible = VisibleTopics(services, context)
@@ -146,10 +145,7 @@ def _pairs(asked: Iterable[beats.KeyValue]) -> tuple[tuple[str, str], ...]:
 
 
 def _heartbeat(
-    services: StreamsServices,
-    context: RequestContext,
-    request: beats.StreamsGroupHeartbeatRequest,
-    topology: Topology | None,
+    context: RequestContext, request: beats.StreamsGroupHeartbeatRequest, topology: Topology | None
 ) -> StreamsHeartbeat:
     endpoint = request.user_endpoint
     return StreamsHeartbeat(
@@ -167,7 +163,6 @@ def _heartbeat(
         tags=None if request.client_tags is None else _pairs(request.client_tags),
         shuts_down=request.shutdown_application,
         offsets=TaskOffsets(_offsets(request.task_offsets), _offsets(request.task_end_offsets)),
-        has_request_quota=has_request_quota(services, context),
     )
 
 

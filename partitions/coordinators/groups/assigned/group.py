@@ -501,16 +501,10 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         else:
             self._set_position(now_us, member, position)
 
-    def heartbeat_interval_ms(self, request: MemberHeartbeat, waits_ms: Iterable[int]) -> int:
+    def heartbeat_interval_ms(self, waits_ms: Iterable[int]) -> int:
         """Return the interval for a member that has something to ask for after each of these
-        times.
-
-        It is not shortened under a request quota, whose pause is as long as `WAITING_MS`: every
-        heartbeat of librdkafka would time out, and the member would never get its partitions.
-        """
+        times."""
         configured_ms = self.settings.times(self.group_id).heartbeat_interval_ms
-        if request.has_request_quota:
-            return configured_ms
         return min([configured_ms, *[max(each, WAITING_MS) for each in waits_ms]])
 
     # --- leaving

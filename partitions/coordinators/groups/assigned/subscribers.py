@@ -87,7 +87,9 @@ class SubscriberGroup(AssignedGroup[Subscription, MemberHeartbeat, HeartbeatAnsw
             member.member_id,
             position.epoch,
             position.assigned if tells else None,
-            self.heartbeat_interval_ms(request, waits_ms),
+            # A request quota's pause is as long as the shortened interval: every heartbeat of
+            # librdkafka would time out, and the member would never get its partitions.
+            self.heartbeat_interval_ms(() if request.has_request_quota else waits_ms),
         )
 
     def leave(self, now_us: int, request: MemberHeartbeat) -> HeartbeatAnswer:

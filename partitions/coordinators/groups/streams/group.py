@@ -168,7 +168,7 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
             member.member_id,
             position.epoch,
             position.assigned if tells else None,
-            self._interval_ms(now_us, request, position),
+            self._interval_ms(now_us, position),
             statuses=tuple(self._statuses(member)),
             endpoints_epoch=endpoints.epoch,
             endpoints=located,
@@ -207,9 +207,7 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
             self._target_epoch = FIRST_EPOCH
             self._change(self.layout.target_epoch)
 
-    def _interval_ms(
-        self, now_us: int, request: StreamsHeartbeat, position: AssignmentPosition
-    ) -> int:
+    def _interval_ms(self, now_us: int, position: AssignmentPosition) -> int:
         """Return the heartbeat interval for a member, which is shortened while it waits for tasks.
 
         It is not shortened while source topics are missing, because clients give up on those after
@@ -222,7 +220,7 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
             waits_ms.append(-(-(self._delay_end_us - now_us) // 1000))
         if self._plan.problem is None and (wait_ms := self.assignment_wait_ms(now_us)):
             waits_ms.append(wait_ms)
-        return self.heartbeat_interval_ms(request, waits_ms)
+        return self.heartbeat_interval_ms(waits_ms)
 
     def _statuses(self, member: AssignedMember[Instance]) -> Iterator[StreamsStatus]:
         instance = member.subscription

@@ -1,5 +1,6 @@
 """A request quota's pause is as long as the shortened heartbeat interval, which librdkafka also
-uses as its timeout. So a member under such a quota keeps the configured interval."""
+uses as its timeout. So a member under such a quota keeps the configured interval, except in a
+streams group, which librdkafka cannot join."""
 
 from __future__ import annotations
 
@@ -36,12 +37,9 @@ JOINS = {
 
 
 @pytest.mark.parametrize("kind", JOINS)
-@pytest.mark.parametrize(
-    "quota, is_short", [(PRODUCER_BYTE_RATE, True), (REQUEST_PERCENTAGE, False)]
-)
-def test_a_waiting_member_keeps_its_interval_under_a_request_quota(
-    kind, quota, is_short, monkeypatch
-):
+@pytest.mark.parametrize("quota", [PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE])
+def test_a_waiting_member_keeps_its_interval_under_a_request_quota(kind, quota, monkeypatch):
+    is_short = quota != REQUEST_PERCENTAGE or kind == "streams"
     monkeypatch.setattr(AssignedGroup, "assignment_wait_ms", lambda *given: 1)
     services, _ = coordinating()
     services.quotas.update({(QuotaEntity(""), quota): "100"}, QuotaWindows())
