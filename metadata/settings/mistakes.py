@@ -21,22 +21,32 @@ FACTOR = "default.replication.factor"
 
 
 def likely_mistakes(
-    settings: BrokerSettings, node: int, voters: Sequence[VoterAddress], resolve: Resolve
+    settings: BrokerSettings,
+    node: int,
+    voters: Sequence[VoterAddress],
+    resolve: Resolve,
+    *,
+    has_met_peers: bool,
 ) -> list[str]:
     """Return a warning for each likely mistake in the settings of broker `node`.
 
-    `storage format` may be given another `node` and other `voters` than the settings have.
+    `storage format` may be given another `node` and other `voters` than the settings have. Once
+    a broker `has_met_peers`, the cluster's metadata has the voters and their addresses, and may
+    have a default replication factor. Its settings may then be outdated without harm.
     """
     hosts = _Hosts(resolve)
     others = [voter.host for voter in voters if voter.node != node]
     others += [split(address)[0] for address in settings.bootstrap]
     # A peer listener on loopback explains why its address is not the one among the voters.
     of_peers = [*_peers_on_loopback(settings, others, hosts)]
+    of_peers = of_peers or [*_copied_address(settings, node, voters)]
+    if not of_peers and not has_met_peers:
+        of_peers = [*_own_entry(settings, node, voters, hosts)]
     return [
-        *(of_peers or _own_entry(settings, node, voters, hosts)),
+        *of_peers,
         *_shared_entries(voters),
         *_clients_on_loopback(settings, others, hosts),
-        *_replication(settings, node, voters),
+        *(() if has_met_peers else _replication(settings, node, voters)),
     ]
 
 
@@ -61,6 +71,12 @@ class _Hosts:
             return True
         return not set(self.addresses(one)).isdisjoint(self.addresses(other))
 
+    def may_be_same(self, one: str, other: str) -> bool:
+        """Like `are_same`, but an IP address may also be that of a name which does not resolve."""
+        if is_name(one) != is_name(other) and not (self.addresses(one) and self.addresses(other)):
+            return True
+        return self.are_same(one, other)
+
     def any_remote(self, hosts: Sequence[str], own: str) -> bool:
         """Return whether one of `hosts` seems to be another machine than that of host `own`."""
         return any(not self.loopback(host) and not self.are_same(host, own) for host in hosts)
@@ -74,8 +90,8 @@ def _is_at(voter: VoterAddress, endpoint: Endpoint) -> bool:
     return (_spelling(voter.host), voter.port) == (_spelling(endpoint.host), endpoint.port)
 
 
-def _own_entry(
-    settings: BrokerSettings, node: int, voters: Sequence[VoterAddress], hosts: _Hosts
+def _copied_address(
+    settings: BrokerSettings, node: int, voters: Sequence[VoterAddress]
 ) -> Iterator[str]:
     bound, advertised = settings.peer_listener, settings.peer_advertised_listener
     setting = "peer.listener" if advertised == bound else "peer.advertised.listener"
@@ -90,9 +106,17 @@ def _own_entry(
         if _is_at(other, bound) and not is_loopback(bound.host) and advertised != bound:
             yield _of_other_voter("peer.listener", bound, other.node, node)
             return
+
+
+def _own_entry(
+    settings: BrokerSettings, node: int, voters: Sequence[VoterAddress], hosts: _Hosts
+) -> Iterator[str]:
+    bound, advertised = settings.peer_listener, settings.peer_advertised_listener
+    setting = "peer.listener" if advertised == bound else "peer.advertised.listener"
+    own = next((voter for voter in voters if voter.node == node), None)
     if own is None:
         return
-    if advertised.port in (0, own.port) and hosts.are_same(own.host, advertised.host):
+    if advertised.port in (0, own.port) and hosts.may_be_same(own.host, advertised.host):
         return
     advice = "other brokers connect to the voter's address, so correct one of the two"
     if own.port in [each.port for each in (*settings.listeners, *settings.advertised_listeners)]:

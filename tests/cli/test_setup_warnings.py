@@ -114,6 +114,10 @@ LEGITIMATE = {
         "peer.listener": "a.test:1",
         VOTERS: voters("a.test:1", "b.test:1", "c.test:1"),
     },
+    "an IP address for a name that is not published yet": {
+        "peer.listener": "192.0.2.1:1",
+        VOTERS: voters("a.test:1", "b.test:1", "c.test:1"),
+    },
     "all on loopback": {
         "peer.listener": "127.0.0.1:1",
         "listeners": None,
@@ -139,6 +143,23 @@ def test_a_mistake_gets_one_warning(changes, said):
 @pytest.mark.parametrize("name", LEGITIMATE)
 def test_a_legitimate_setup_gets_none(name):
     assert warnings_of(LEGITIMATE[name]) == []
+
+
+@pytest.mark.parametrize(
+    ("changes", "remains"),
+    [
+        ({VOTERS: voters("broker1.example:9192")}, False),  # The cluster has grown.
+        ({"peer.listener": "moved.example:9192"}, False),
+        ({"default.replication.factor": None}, False),  # It may be set for the whole cluster.
+        ({"peer.advertised.listener": OTHERS[0]}, True),
+        (LOCALHOST, True),
+    ],
+)
+def test_a_broker_that_has_met_others_may_have_outdated_settings(changes, remains, tmp_path):
+    changes = changes | {"log.dirs": str(tmp_path)}
+    (warning,) = warnings_of(changes)
+    (tmp_path / "peers").touch()
+    assert warnings_of(changes) == ([warning] if remains else [])
 
 
 def test_the_examples_of_the_manual_get_none():

@@ -6,6 +6,7 @@ machine, and Kubernetes publishes names late.
 
 from __future__ import annotations
 
+import os
 import socket
 import threading
 import time
@@ -17,6 +18,7 @@ from metadata.settings.addresses import VoterAddress
 from metadata.settings.loading import BrokerSettings
 from metadata.settings.mistakes import likely_mistakes
 from raftlog import system
+from raftlog.disk import known_peers
 
 RESOLVE_S = 2.0
 """All lookups for one broker's settings together may take this long."""
@@ -31,9 +33,17 @@ def setup_warnings(
 ) -> list[str]:
     """Return a warning for each likely mistake. The other arguments override the settings."""
     node = settings.integer("node.id") if node is None else node
-    found = likely_mistakes(settings, node, voters or settings.voters, _Resolver().addresses)
+    data = data or Path(settings.text("log.dirs"))
+    has_met_peers = os.path.exists(data / known_peers.FILE_NAME)
+    found = likely_mistakes(
+        settings,
+        node,
+        voters or settings.voters,
+        _Resolver().addresses,
+        has_met_peers=has_met_peers,
+    )
     if not settings.switch("unsafe.no.fsync"):  # With it, the operator has given up durability.
-        found += memory_warnings(data or Path(settings.text("log.dirs")))
+        found += memory_warnings(data)
     return found
 
 
