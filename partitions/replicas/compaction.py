@@ -103,10 +103,10 @@ class CompactedPartition:
         self.ended_ms = 0
         """The wall-clock time at which the last compaction ended; 0 if none has since the broker
         started."""
-        self.completed_ms = _compacted_until_ms(replica)
+        self.completed_ms = replica.log.compacted.generation
         """An operator requests a compaction by setting `compaction.requested.ms` to a timestamp.
         This is the latest such timestamp whose request has been carried out. After a restart, it
-        begins as the time up to which the replica is compacted."""
+        begins as the time of the replica's last compaction: see `claimed_ms`."""
         self._wanted_ms = self.completed_ms
         self._wanted_end = 0
         self._is_rewritten = False
@@ -186,24 +186,22 @@ class CompactedPartition:
         self._due_end = found.sources[-1].end if len(sources) < len(found.sources) else 0
         return _JobInput(sources, aborted, reads_markers)
 
+    def claimed_ms(self, job_end: int, now_ms: int) -> int:
+        """Return the time for the names of the files of a job that ends at the offset `job_end`.
+
+        After a restart, a request from before that time counts as carried out. So a job that leaves
+        a part of a request to further jobs claims no time.
+        """
+        has_all_it_may = self.found.is_blocked and job_end == self.found.sources[-1].end
+        is_last = job_end >= self._wanted_end or has_all_it_may
+        return now_ms if is_last or self._wanted_ms <= self.completed_ms else 0
+
     def done(self, job: CompactionJob) -> None:
         """Record that the replica now uses the files which `job` has written."""
         self.failure, self._is_rewritten = "", True
         self.found = self.replica.compactable(_ANY_TIME)
         if job.sources[-1].end >= self._wanted_end:
             self.completed_ms = self._wanted_ms
-
-
-def _compacted_until_ms(replica: PartitionReplica) -> int:
-    """Return the latest time for which a request to compact counts as carried out after a restart.
-
-    The time of the last job does not prove that, because the job may have ended before the last
-    segment (see `bounds`). So a request is carried out again if a record from before it is left.
-    """
-    last_job_ms, dirty_since_ms = replica.log.compacted.generation, replica.log.dirty_since_ms
-    if dirty_since_ms is None:
-        return last_job_ms
-    return max(0, min(last_job_ms, dirty_since_ms - 1))
 
 
 def is_wanted(found: Compactable, ratio: float, config: TopicConfig, now_ms: int) -> bool:
@@ -326,7 +324,7 @@ class Compactions:
             sources=sources,
             dirty_from=each.found.dirty_from,
             aborted=aborted,
-            generation=replica.log.compacted.begin(now_ms),
+            generation=replica.log.compacted.begin(each.claimed_ms(sources[-1].end, now_ms)),
             now_ms=now_ms,
             delete_retention_ms=replica.config.delete_retention_ms,
             segment_bytes=bounds.file_bytes(sources, replica.config.segment_bytes),

@@ -986,13 +986,6 @@ class PartitionLog:
         """Whether the active segment's first batch has no timestamp, so appends cannot age it."""
         return self._segments[-1].first_timestamp < 0 < self._segments[-1].size
 
-    @property
-    @only_reads
-    def dirty_since_ms(self) -> int | None:
-        """The timestamp of the first batch that was never compacted: -1 if it has none, and None if
-        there is no such batch."""
-        return next((each.first_timestamp for each in self._segments if each.size), None)
-
     def roll_after(self, age_ms: int, now_ms: int) -> None:
         """Roll the active segment if its first batch is older than `age_ms`, even in an idle log.
 

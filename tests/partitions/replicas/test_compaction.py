@@ -80,7 +80,6 @@ class FakeReplica:
             path=f"p/{group}",
             compacted=compacted,
             end=120,
-            dirty_since_ms=None,
             log_start_offset=0,
             roll=self.roll,
             aborted_between=lambda low, high, count_max: (),
@@ -241,19 +240,6 @@ def test_a_request_rewrites_compacted_files_once_if_there_is_nothing_new(is_bloc
     replica.found = clean
     rig.compactions.check()
     assert (state.completed_ms, rig.at_work) == (now_ms, [])
-
-
-@pytest.mark.parametrize(("after_ms", "is_due"), [(None, False), (1, False), (0, True)])
-def test_a_restart_repeats_a_request_only_if_an_earlier_record_is_left(after_ms, is_due) -> None:
-    rig = Rig()
-    replica, now_ms = FakeReplica(0, 10), rig.reactor.wall_ms()
-    replica.config = config(compaction_requested_ms=str(now_ms - 100))
-    replica.log.compacted.generation = now_ms - 50
-    if after_ms is not None:
-        replica.log.dirty_since_ms = now_ms - 100 + after_ms
-    rig.replicas[0] = replica
-    rig.compactions.check()
-    assert bool(rig.jobs) == is_due
 
 
 def test_without_a_lag_no_timestamp_is_too_young() -> None:

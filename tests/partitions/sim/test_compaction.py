@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from partitions.records import Record, build_batch, iter_records, split_batches
 from partitions.replicas.compaction import CompactedPartition
 from partitions.replicas.replica import PartitionReplica
@@ -106,7 +104,6 @@ def test_a_compaction_can_be_requested() -> None:
     assert cluster.run(read(client)) == list(range(55, 60))
 
 
-@pytest.mark.soak
 def test_a_request_whose_first_job_ended_early_is_finished_after_a_restart(monkeypatch) -> None:
     monkeypatch.setattr("partitions.storage.compaction.bounds.SEGMENTS_PER_JOB", 1)
     cluster, client = started(2, min_cleanable_dirty_ratio="1")
@@ -124,6 +121,13 @@ def test_a_request_whose_first_job_ended_early_is_finished_after_a_restart(monke
     state = state_of(broker)
     assert state.completed_ms == now_ms
     assert state.replica.log.compacted.end == 30
+
+    # Later records have old timestamps, too. Yet the next start does not repeat the request.
+    cluster.run(write(client, 30, 10))
+    cluster.run(broker.stop())
+    broker.start()
+    pass_time(cluster, 120)
+    assert state_of(broker).replica.log.compacted.end == 30
 
 
 def test_a_corrupt_segment_takes_one_replica_offline() -> None:
