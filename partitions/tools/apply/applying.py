@@ -5,21 +5,15 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import nullcontext
-from itertools import groupby
+from itertools import count, groupby
 from operator import attrgetter
 from typing import Final
 
 from partitions.client import Client
 from partitions.tools.admin.cluster_description import metadata
-from partitions.tools.admin.connecting import (
-    complete,
-    connected,
-    for_each,
-    greet,
-    required,
-    waiting_for,
-)
+from partitions.tools.admin.connecting import complete, connected, greet, waiting_for
 from partitions.tools.apply.declarations import ApplyStep, Declarations, Difference, at
+from partitions.tools.apply.overlapping import for_all
 from partitions.tools.apply.schemas import SchemaComparison
 from partitions.tools.apply.topics import POLL_S, TopicComparison
 from partitions.tools.errors import TimedOut
@@ -83,14 +77,16 @@ class _Run:
         self._warnings: set[str] = set()
 
     def take(self, steps: Sequence[ApplyStep]) -> None:
-        progress, done = ProgressReporter("steps"), 0
+        progress, counter = ProgressReporter("steps"), count(1)
+
+        def on_taken() -> None:
+            progress.look(next(counter), f", of {len(steps)}")
+
         for stage, own in groupby(steps, attrgetter("stage")):
             for some in slices(list(own), STEPS_AT_ONCE if stage else 1):
-                progress.look(done, f", of {len(steps)}")
-                self._take_together(some)
-                done += len(some)
+                self._take_together(some, on_taken)
 
-    def _take_together(self, steps: Sequence[ApplyStep]) -> None:
+    def _take_together(self, steps: Sequence[ApplyStep], on_taken: Callable[[], None]) -> None:
         """Take the steps of each location in their order, and report all that have succeeded."""
         by_location: dict[str, list[int]] = {}
         for number, step in enumerate(steps):
@@ -98,18 +94,18 @@ class _Run:
         begun, taken = set[int](), set[int]()
 
         async def take_in_order(location: str) -> None:
-            for number in by_location[location]:
+            for number in [each for each in by_location[location] if each not in taken]:
                 if (take := steps[number].take) is not None and not self._dry_run:
                     begun.add(number)
                     await _take(take, location)
                 taken.add(number)
+                on_taken()
 
         text = f"applying {len(by_location)} declarations"
         is_one = len(by_location) == 1  # whose operation reports its own waits
         try:
             with nullcontext() if is_one else waiting_for(text, "a majority of the voters"):
-                work = for_each(self._client, by_location, take_in_order, until_error=True)
-                required(complete(work))
+                complete(for_all(self._client, by_location, take_in_order))
         except KeyboardInterrupt:
             _warn_of_unfinished([steps[number] for number in sorted(begun - taken)])
             raise

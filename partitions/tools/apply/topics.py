@@ -18,7 +18,7 @@ from partitions.errors import ErrorCode
 from partitions.tools.admin import configs, delays, two_replicas
 from partitions.tools.admin.cluster_description import levels
 from partitions.tools.admin.configs import GROUP, TOPIC, ConfigOwner
-from partitions.tools.admin.connecting import complete, for_each, required
+from partitions.tools.admin.connecting import complete
 from partitions.tools.admin.topic_partitions import require_not_hidden, why_unlisted
 from partitions.tools.admin.topics import described
 from partitions.tools.apply.declarations import (
@@ -29,6 +29,7 @@ from partitions.tools.apply.declarations import (
     Difference,
     at,
 )
+from partitions.tools.apply.overlapping import for_all
 from partitions.tools.errors import AlreadyExists, Failed
 
 D = TypeVar("D", bound=DeclaredSettings)
@@ -83,8 +84,8 @@ class TopicComparison:
             with at(some[number].location):
                 return await plan(some[number])
 
-        found = complete(for_each(self._client, range(len(some)), planned, until_error=True))
-        return [step._replace(stage=stage) for own in required(found).values() for step in own]
+        found = complete(for_all(self._client, range(len(some)), planned))
+        return [step._replace(stage=stage) for own in found.values() for step in own]
 
     async def _of_group(self, group: DeclaredSettings) -> list[ApplyStep]:
         return await self._altering(ConfigOwner(GROUP, group.name), group)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from contextlib import ExitStack
 from copy import copy
+from functools import partial
 
 import pytest
 
@@ -17,6 +18,7 @@ from partitions.tools.apply import applying
 from partitions.tools.apply import topics as comparing
 from partitions.tools.apply.declarations import ApplyStep, Difference
 from partitions.tools.errors import Failed
+from partitions.tools.notices import ProgressReporter
 from tests.cli.simulated_groups import Broker
 
 FILE = """
@@ -191,6 +193,30 @@ def test_a_refusal_to_grow_counts_if_the_partitions_are_missing(apply, broker, m
     result = apply("[topics.first]\n[topics.t]\npartitions = 3")
     assert result.code == ExitCode.FAILED and "topics.t: too many" in result.err
     assert partitions(broker) == {"t": 2}
+
+
+@pytest.mark.parametrize("is_trial", [True, False])
+def test_topics_that_compete_for_a_quota_take_turns(apply, broker, monkeypatch, is_trial):
+    create, under_way = topics.create, []
+
+    async def throttled(client, name, *arguments, validate_only=False, **options):
+        under_way.append(name)
+        try:
+            await client.network.sleep(0.01)
+            if validate_only == is_trial and len(under_way) > 1:
+                raise ClientError.of(ErrorCode.THROTTLING_QUOTA_EXCEEDED)
+        finally:
+            under_way.remove(name)
+        await create(client, name, *arguments, validate_only=validate_only, **options)
+
+    monkeypatch.setattr(topics, "create", throttled)
+    assert [x[0] for x in changes(apply("[topics.a]\n[topics.b]\n[topics.c]"))] == ["a", "b", "c"]
+    assert partitions(broker).keys() == {"t", "a", "b", "c"}
+
+
+def test_progress_counts_each_of_the_steps_that_are_taken_together(apply, monkeypatch):
+    monkeypatch.setattr(applying, "ProgressReporter", partial(ProgressReporter, every_s=0))
+    assert "2 steps so far" in apply("[topics.a]\n[topics.b]\n[topics.c]").err
 
 
 def test_ctrl_c_names_the_changes_that_were_under_way(capsys):
