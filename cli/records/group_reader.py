@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from cli.terminal.output import note
@@ -17,6 +18,8 @@ if TYPE_CHECKING:
     from confluent_kafka import Consumer, KafkaError, Message, TopicPartition
 
 COMMIT_S = 1.0
+COMMITTED_S = 5.0
+"""The longest wait for the offsets that the group has committed."""
 RECORDS_PER_POLL = 1000
 
 Wants = Callable[["Message"], bool]
@@ -59,6 +62,7 @@ class GroupReader:
         self._sent: dict[TopicAndPartition, int] = {}
         """The offsets of the last asynchronous commit, whose result is unknown."""
         self._committed: dict[TopicAndPartition, int] = {}
+        self._inherited: dict[TopicAndPartition, int] | None = None
         self._when = time.monotonic()
 
     def settings(self) -> dict[str, Any]:
@@ -95,7 +99,7 @@ class GroupReader:
                     self._at_end.discard(partition)
                     self._yielded[partition] = (event.offset() or 0) + 1
                 elif event.error() is not None and self._is_end(event):
-                    self._reach_end(partition, event.offset() or 0)
+                    self._reach_end(client, partition, event.offset() or 0)
             if self._left is not None:
                 self._left -= len(batch)
             if self._assigned is None and not told and time.monotonic() - began > SILENT_S:
@@ -177,16 +181,34 @@ class GroupReader:
             return True
         return self._until_end and self._assigned is not None and self._at_end >= self._assigned
 
-    def _reach_end(self, partition: TopicAndPartition, end: int) -> None:
+    def _reach_end(self, client: Consumer, partition: TopicAndPartition, end: int) -> None:
         """Note a partition's end, and pass the offsets before it that have nothing to print.
 
         Transaction markers and aborted records would otherwise remain as the group's lag. A reader
         that may have jumped to the end commits nothing, so `--from-beginning` still works later.
+        Nor does one that began at the end, because a commit replaces the metadata of the last one.
         """
         self._at_end.add(partition)
-        has_read_all = partition in self._yielded or self._start == "earliest"
-        if has_read_all and end > self._yielded.get(partition, 0):
+        passed = self._yielded.get(partition, end)
+        if partition not in self._yielded and self._start == "earliest" and self._commits and end:
+            passed = self._inherited_offsets(client).get(partition, end)
+        if end > passed:
             self._yielded[partition] = end
+
+    def _inherited_offsets(self, client: Consumer) -> dict[TopicAndPartition, int]:
+        """Return the group's committed offsets, which are asked for once in each assignment.
+
+        An offset is negative if there is no commit, and missing if the coordinator has not told it.
+        """
+        from confluent_kafka import KafkaException, TopicPartition
+
+        if self._inherited is None:
+            self._inherited = {}
+            asked = [TopicPartition(*partition) for partition in self._assigned or ()]
+            with suppress(KafkaException):
+                found = client.committed(asked, timeout=COMMITTED_S) if asked else []
+                self._inherited = {(x.topic, x.partition): x.offset for x in found if not x.error}
+        return self._inherited
 
     def _is_end(self, event: Message) -> bool:
         from confluent_kafka import KafkaError
@@ -199,6 +221,7 @@ class GroupReader:
             (topic_partition.topic, topic_partition.partition) for topic_partition in partitions
         }
         self._at_end.clear()
+        self._inherited = None
         if not partitions:
             note(
                 f"quorate: group {self.group!r} has more members than partitions: this member "

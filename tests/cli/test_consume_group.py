@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
+from confluent_kafka import OFFSET_INVALID, Consumer, KafkaError, KafkaException, TopicPartition
 
 from cli.records.group_reader import GroupReader
 from cli.shared_options import Address, Target
@@ -45,6 +45,7 @@ class Member:
     def __init__(self, values: list[Any], failure: int | None = None) -> None:
         self.values = values
         self.commits: list[dict[int, int]] = []
+        self.inherited = OFFSET_INVALID
         self._failure = failure
 
     def subscribe(self, topics: list[str], on_assign: Any, on_revoke: Any) -> None:
@@ -54,6 +55,9 @@ class Member:
     def consume(self, count: int, timeout: float) -> list[Any]:
         given, self.values = self.values[:count], self.values[count:]
         return given
+
+    def committed(self, partitions: list[TopicPartition], timeout: float) -> list[TopicPartition]:
+        return [TopicPartition("t", 0, self.inherited)]
 
     def commit(self, offsets: list[TopicPartition], asynchronous: bool) -> None:
         if self._failure is not None:
@@ -127,6 +131,16 @@ def test_markers_and_aborted_records_at_the_end_leave_no_lag(start, events, comm
     member = Member(events)
     reader = GroupReader("g", ("t",), start, count=None, until_end=True, commit=True)
     list(reader.settled(reader.batches(member, is_record)))
+    reader.commit_printed(member, TARGET)
+    assert member.commits == commits
+
+
+@pytest.mark.parametrize(("inherited", "commits"), [(4, [{0: 5}]), (5, [])])
+def test_a_group_without_lag_keeps_its_commit_and_so_its_metadata(inherited, commits):
+    member = Member([Event(5, end=True)])
+    member.inherited = inherited
+    reader, source = reading(member, until_end=True)
+    list(source)
     reader.commit_printed(member, TARGET)
     assert member.commits == commits
 
