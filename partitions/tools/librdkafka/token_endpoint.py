@@ -14,6 +14,7 @@ from typing import Any, Final
 
 _LOCATION: Final = "https.ca.location"
 _PEM: Final = "https.ca.pem"
+_RED_HAT_FILE: Final = Path("/etc/pki/tls/certs/ca-bundle.crt")
 _FIRST_VERSION: Final = 0x020B0000
 """librdkafka knows these settings from 2.11.0 on."""
 _HASHED_NAME: Final = "[0-9a-f]" * 8 + ".[0-9]*"
@@ -38,14 +39,14 @@ def with_system_cas(settings: dict[str, Any]) -> dict[str, Any]:
 
 
 def _system_cas() -> list[str]:
-    """Return the certificates that Python's `ssl` trusts by default.
+    """Return the certificates that Python's `ssl` trusts by default, and those that libcurl does.
 
-    They are in a file and in folders, while `https.ca.location` can only name one of these.
+    They are in files and in folders, while `https.ca.location` can only name one of these.
     """
     import ssl
 
     defaults = ssl.get_default_verify_paths()
-    paths = [Path(defaults.cafile)] if defaults.cafile else []
+    paths = [_RED_HAT_FILE, Path(defaults.cafile)] if defaults.cafile else [_RED_HAT_FILE]
     folders = os.environ.get(defaults.openssl_capath_env, defaults.openssl_capath)
     for folder in filter(None, folders.split(os.pathsep)):
         paths += sorted(Path(folder).glob(_HASHED_NAME))

@@ -9,7 +9,7 @@ import confluent_kafka
 import pytest
 import trustme
 
-from partitions.tools.librdkafka import clients
+from partitions.tools.librdkafka import clients, token_endpoint
 from partitions.tools.target import Target
 
 URL = "sasl.oauthbearer.token.endpoint.url"
@@ -22,6 +22,7 @@ def system_cas(monkeypatch):
     IN_FILE.cert_pem.write_to_path("bundle")
     IN_FOLDER.cert_pem.write_to_path("cas/0123abcd.0")
     trustme.CA().cert_pem.write_to_path("cas/unlisted.pem")
+    monkeypatch.setattr(token_endpoint, "_RED_HAT_FILE", Path("red-hat"))
     monkeypatch.setenv("SSL_CERT_FILE", "bundle")
     monkeypatch.setenv("SSL_CERT_DIR", "missing:cas")
 
@@ -37,6 +38,12 @@ def test_the_systems_file_and_folders_are_trusted(given):
     trusted = ssl.create_default_context(cadata=pem).get_ca_certs(binary_form=True)
     expected = [ssl.PEM_cert_to_DER_cert(e.cert_pem.bytes().decode()) for e in (IN_FILE, IN_FOLDER)]
     assert (name, sorted(trusted)) == ("https.ca.pem", sorted(expected))
+
+
+def test_the_file_that_libcurl_reads_by_itself_stays_trusted():
+    pem = trustme.CA().cert_pem
+    pem.write_to_path("red-hat")
+    assert pem.bytes().decode() in https_settings({})["https.ca.pem"]
 
 
 @pytest.mark.parametrize("name", ["https.ca.location", "https.ca.pem"])
