@@ -31,6 +31,7 @@ from partitions.copy.model import TopicSelection
 from partitions.testing.command import SimCommand
 from partitions.testing.network import SimNetwork
 from partitions.testing.object_store import MemoryBucket
+from partitions.tools.admin.queues.lookup import find_without_settings
 from tests.cli.acls.kit import SETTINGS, SimSite
 from tests.cli.acls.scenes import SCENES
 from tests.partitions.kit import batch_of
@@ -110,6 +111,13 @@ def queue_worker(site):
     site.run(member.close())
 
 
+def queue_of_a_worker_without_settings(site):
+    site.allow("READ topic:q0", "READ group:*")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(site, "_as_user", True)
+        assert site.run(find_without_settings(site.network().client(site.cluster), "q0"))
+
+
 def applying(text):
     def apply(site):
         site.declare("file", text)
@@ -148,6 +156,7 @@ ROWS = {
     ),
     "apply, to change": applying('[topics.t{0}]\npartitions = 4\nconfig.retention.ms = "9d"\n'),
     "queue work": queue_worker,
+    "queue work, to start": queue_of_a_worker_without_settings,
     "group delete": "group delete g{}",
 }
 """What is counted, in this order. A row is a command, in which `g{}` stands for g0, g1 and so on,

@@ -203,9 +203,10 @@ async def find_without_settings(client: Client, name: str) -> ShareQueue | None:
         return None
     await require_queue(client, topic)
     if not group:
-        for other in await _share_groups(client):
-            if other != topic and topic in await topics_read_by(client, other):
-                return None
+        asked = {x: topics_read_by(client, x) for x in await _share_groups(client) if x != topic}
+        answers = await client.gather(asked, until_error=True)
+        if any(isinstance(read, ClientError) or topic in read for read in answers.values()):
+            return None
     return ShareQueue(name, topic, group or topic, None)
 
 
