@@ -10,7 +10,6 @@ from functools import cached_property
 from typing import Final
 
 from cli.records.placement import ask_briefly, is_compacted
-from metadata.cluster.acls import AclOperation
 from partitions.client import Client
 from partitions.tools.admin.subjects import follow
 from partitions.tools.target import Target
@@ -41,8 +40,7 @@ class MissingKeys:
         """Return whether the topic, or a delay topic's target, is known to be compacted."""
 
         async def read(client: Client) -> bool:
-            topic, permissions = await follow(client, self._topic)
-            may_ask = permissions.allows(topic, AclOperation.DESCRIBE_CONFIGS)
+            topic, may_ask = await follow(client, self._topic)
             return may_ask and await is_compacted(client, topic)
 
         check = f"whether {self._topic} needs keys"

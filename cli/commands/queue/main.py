@@ -133,19 +133,31 @@ async def _create(
 async def _exists_unlisted(client: Client, topic: _NewTopic) -> bool:
     """Return whether a topic that brokers do not list exists, and is only hidden from the user.
 
-    A trial creation tells that. It also fails without the permission CREATE, or against the
-    cluster's policy, before anything has been changed.
+    A trial creation tells that. It also fails without the permission CREATE, before anything has
+    been changed.
     """
     with doing(f"creating topic {topic.name!r}"):
         try:
-            await topics.create(
-                client, topic.name, topic.partitions, -1, topic.settings, validate_only=True
-            )
+            await _try_creating(client, topic)
         except ClientError as error:
             if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
                 raise
             return True
     return False
+
+
+async def _try_creating(client: Client, topic: _NewTopic) -> None:
+    """Validate a topic with one partition, or with all if the cluster's policy insists.
+
+    Apache Kafka counts the partitions of a trial towards `controller_mutation_rate`.
+    """
+    name, partitions, settings = topic
+    try:
+        await topics.create(client, name, 1, -1, settings, validate_only=True)
+    except ClientError as error:
+        if error.code is not ErrorCode.POLICY_VIOLATION or partitions == 1:
+            raise
+        await topics.create(client, name, partitions, -1, settings, validate_only=True)
 
 
 async def _drop_former_options(client: Client, group: str, given: dict[str, str]) -> None:

@@ -8,7 +8,6 @@ from contextlib import suppress
 from metadata.cluster.acls import AclOperation
 from metadata.settings.delays import DELAY_TARGET
 from partitions.client import Client, ClientError, authorized, configs, delays
-from partitions.client.authorized import AuthorizedTopics
 from partitions.client.client import ALL_ERRORS
 from partitions.errors import ErrorCode
 
@@ -20,23 +19,32 @@ async def final_topic(client: Client, topic: str) -> str:
     return (await follow(client, topic))[0]
 
 
-async def follow(client: Client, topic: str) -> tuple[str, AuthorizedTopics]:
-    """Return the result of `final_topic`, and what the user may do with that topic."""
+async def follow(client: Client, topic: str) -> tuple[str, bool]:
+    """Return the result of `final_topic`, and whether to ask for that topic's settings.
+
+    Brokers do not tell the permissions on a hidden target. Its settings are asked for if those of
+    its delay topic may be read.
+    """
     passed, permissions = {topic}, await authorized.on_topics(client, [topic])
-    while (target := await _target_of(client, topic, permissions)) and target not in passed:
+    may_ask = False
+    while True:
+        if is_visible := permissions.allows(topic):
+            may_ask = permissions.allows(topic, AclOperation.DESCRIBE_CONFIGS)
+        if may_ask:
+            target = await _configured_target(client, topic)
+        else:
+            target = await _target_from_leader(client, topic) if is_visible else ""
+        if not target or target in passed:
+            return topic, may_ask
         if len(passed) == 1:  # The targets may be hidden, so they are not asked for by name.
             permissions = await authorized.on_topics(client)
         passed.add(topic := target)
-    return topic, permissions
 
 
-async def _target_of(client: Client, topic: str, permissions: AuthorizedTopics) -> str:
-    if permissions.allows(topic, AclOperation.DESCRIBE_CONFIGS):
-        return await _configured_target(client, topic)
-    if permissions.allows(topic):
-        # A delay topic's leader also tells those who may not read its settings.
-        with suppress(ClientError):
-            return (await delays.describe(client, topic, 0)).target
+async def _target_from_leader(client: Client, topic: str) -> str:
+    """Ask a delay topic's leader, which also tells those who may not read its settings."""
+    with suppress(ClientError):
+        return (await delays.describe(client, topic, 0)).target
     return ""
 
 

@@ -9,11 +9,14 @@ from functools import partial
 import pytest
 
 from cli.commands.queue import work
+from cli.records.missing_keys import MissingKeys
 from metadata.cluster.acls import AclPermission
 from partitions import wire
-from partitions.client import Client
+from partitions.client import Client, ClientError
 from partitions.client.groups.share_consumer import ShareConsumer
+from partitions.errors import ErrorCode
 from partitions.internal_topics import CONSUMER_OFFSETS, TRANSACTION_STATE
+from partitions.tools.target import Target
 from tests.cli.acls.kit import SimSite, acl
 
 ALL_IDS = "DESCRIBE transactional-id:*"
@@ -219,6 +222,16 @@ def test_optional_questions_cause_no_denial(site, monkeypatch):
         assert (site.user(line).code, site.denials()) == (0, []), line
 
 
+@pytest.mark.parametrize("more", [(), ("DESCRIBE_CONFIGS topic:*",)])
+def test_a_hidden_target_needs_keys_if_its_settings_may_be_read(site, monkeypatch, more):
+    site = site()
+    site.admin("topic create t -p 1 -c cleanup.policy=compact", "delay create t")
+    site.allow("WRITE topic:delay.t", *more)
+    monkeypatch.setattr(site, "_as_user", True)
+    keys = MissingKeys("delay.t", Target(tuple(site.cluster.bootstrap), 10), lambda number: None)
+    assert (keys.admits(1, is_blank=False), site.denials()) == (not more, [])
+
+
 def test_a_refusal_of_queue_create_changes_nothing(site):
     site = site()
     site.admin("queue create q")
@@ -228,14 +241,22 @@ def test_a_refusal_of_queue_create_changes_nothing(site):
     assert site.command("config list --group q --changed").out == before
 
 
-def test_the_trial_of_queue_create_has_the_real_values(site, monkeypatch):
+@pytest.mark.parametrize(("minimum", "counts"), [(1, [1]), (3, [1, 3])])
+def test_the_trial_of_queue_create_is_as_small_as_a_policy_allows(
+    site, monkeypatch, minimum, counts
+):
     site, asked, send = site(), {True: [], False: []}, Client._send
 
-    def recording(client, to, request, *options):
+    def with_policy(client, to, request, *options):
         if isinstance(request, wire.create_topics.CreateTopicsRequest):
-            asked[request.validate_only] += map(repr, request.topics)
+            for topic in [each for each in request.topics if each.name == "q"]:
+                values = topic.num_partitions, topic.replication_factor, repr(topic.configs)
+                asked[request.validate_only].append(values)
+                if topic.num_partitions < minimum:
+                    raise ClientError.of(ErrorCode.POLICY_VIOLATION)
         return send(client, to, request, *options)
 
-    monkeypatch.setattr(Client, "_send", recording)
+    monkeypatch.setattr(Client, "_send", with_policy)
     site.admin("queue create q -p 3")
-    assert sorted(asked[True]) == sorted(asked[False]) and len(asked[True]) == 2
+    ((_, *real),) = asked[False]
+    assert asked[True] == [(count, *real) for count in counts]
