@@ -23,7 +23,14 @@ from metadata.input.text import hint
 from partitions.client import Client, ClientError
 from partitions.client.groups.descriptions import GroupProtocol, describe
 from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, ShareConsumer
-from partitions.tools.admin.connecting import complete, connected, failure, long_running, run, told
+from partitions.tools.admin.connecting import (
+    complete,
+    connected,
+    failure,
+    greet,
+    long_running,
+    told,
+)
 from partitions.tools.admin.queues.lookup import (
     ShareQueue,
     find_queue,
@@ -94,25 +101,22 @@ def work(
     """
     if reason := obstacle(command[0]):
         raise Invalid(reason)
-    target = long_running(target)
-    queue, is_hidden = run(target, _find, name)
     locks, interrupts = MessageLocks(), Signals()
-    deliveries_max = DeliveriesMax(queue.group, target, is_hidden=is_hidden).ask
-    with (
-        closing(ProcessMarkers()) as markers,
-        on_ending_signals(interrupts.receive),
-        connected(target) as client,
-    ):
-        runner = CommandRunner(command, deliveries_max, locks.left, markers.reaped)
-        member = ShareConsumer(client, queue.group, str(uuid4()), queue.topic, Failures().tell)
-        try:
-            counts = run_worker(
-                queue, member, runner, locks, parallel, until_end, interrupts, target
-            )
-        except ClientError as error:
-            raise failure(error, f"group {queue.group!r}") from error
-        finally:
-            complete(member.close())
+    with connected(long_running(target)) as client:
+        complete(greet(client))
+        queue, is_hidden = complete(_find(client, name))
+        deliveries_max = DeliveriesMax(queue.group, client, is_hidden=is_hidden).ask
+        with closing(ProcessMarkers()) as markers, on_ending_signals(interrupts.receive):
+            runner = CommandRunner(command, deliveries_max, locks.left, markers.reaped)
+            member = ShareConsumer(client, queue.group, str(uuid4()), queue.topic, Failures().tell)
+            try:
+                counts = run_worker(
+                    queue, member, runner, locks, parallel, until_end, interrupts, client
+                )
+            except ClientError as error:
+                raise failure(error, f"group {queue.group!r}") from error
+            finally:
+                complete(member.close())
     note(f"{counts[ACCEPT]} accepted, {counts[REJECT]} rejected, {counts[RELEASE]} failed")
     if until_end:
         interrupts.check()  # without it, a signal is the usual end
@@ -166,7 +170,7 @@ def run_worker(
     parallel: int,
     until_end: bool,
     interrupts: Signals,
-    target: Target,
+    client: Client,
 ) -> Counter[int]:
     """Process messages until a signal arrives, or with `until_end` until the queue is empty.
 
@@ -174,7 +178,7 @@ def run_worker(
     """
     with ThreadPoolExecutor(parallel) as pool:
         worker = QueueWorker(member, runner.run, pool, parallel, locks)
-        is_over = AllDone(queue, worker, target).look if until_end else lambda: False
+        is_over = AllDone(queue, worker, client).look if until_end else lambda: False
         try:
             worker.work(lambda: not interrupts.seen and not is_over())
         except BaseException:
@@ -223,14 +227,14 @@ class Failures:
 class DeliveriesMax:
     """Reads the group's share.delivery.count.limit, which may change while a worker runs."""
 
-    def __init__(self, group: str, target: Target, *, is_hidden: bool = False) -> None:
+    def __init__(self, group: str, client: Client, *, is_hidden: bool = False) -> None:
         self._group = group
-        self._target = target
+        self._client = client
         self._last = None if is_hidden else self._read()
 
     def _read(self) -> int | None:
         try:
-            settings = run(self._target, settings_of, self._group)
+            settings = complete(settings_of(self._client, self._group))
         except Denied:
             return None
         limit = settings["share.delivery.count.limit"]["value"]
@@ -253,10 +257,10 @@ class AllDone:
     """Checks for --until-end whether a queue is empty, at most once a second while the worker is
     idle."""
 
-    def __init__(self, queue: ShareQueue, worker: QueueWorker, target: Target) -> None:
+    def __init__(self, queue: ShareQueue, worker: QueueWorker, client: Client) -> None:
         self._queue = queue
         self._worker = worker
-        self._target = target
+        self._client = client
         self._next_s = 0.0
 
     def look(self) -> bool:
@@ -264,8 +268,11 @@ class AllDone:
         queue."""
         if self._worker.idle_s < EMPTY_S or time.monotonic() < self._next_s:
             return False
-        self._next_s = time.monotonic() + EMPTY_S
         try:
-            return not any(each.lag for each in run(self._target, offsets, self._queue).values())
-        except Failed:
+            found = complete(offsets(self._client, self._queue))
+        except (ClientError, Failed):
             return False  # brokers fail and come back, and the member says so
+        finally:
+            # Far from the brokers, the check takes longer than the pause.
+            self._next_s = time.monotonic() + EMPTY_S
+        return not any(each.lag for each in found.values())

@@ -6,12 +6,14 @@ each topic, group or partition shows as a difference.
 
 from __future__ import annotations
 
+from collections import Counter
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
+from cli.commands.queue import work as queue_work
 from cli.commands.queue.worker import QueueWorker
 from cli.debug_bundle import groups as bundled_groups
 from partitions.client import TopicPartition, offsets, records
@@ -178,6 +180,20 @@ def test_commands_for_many_things_take_no_more_round_trips_than_for_few(site_of)
     assert all(small.values()), small
     grown = {name: (small[name], large[name]) for name in ROWS if large[name] > small[name] + SLACK}
     assert not grown
+
+
+def test_a_worker_logs_in_neither_for_a_failed_job_nor_to_look_for_the_end(site_of, monkeypatch):
+    def run_worker(queue, member, runner, *others):
+        site.admin("queue alter q0 --deliveries 3")
+        clients = len(site._networks)
+        assert runner._deliveries_max() == 3
+        assert not queue_work.AllDone(queue, SimpleNamespace(idle_s=60), others[-1]).look()
+        assert len(site._networks) == clients
+        return Counter()
+
+    site = site_of(1)
+    monkeypatch.setattr(queue_work, "run_worker", run_worker)
+    site.admin("queue work q0 --until-end -- false")
 
 
 def round_trips_of_copies(site):
