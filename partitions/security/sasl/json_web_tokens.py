@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import json
 from base64 import b64decode
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 
 from joserfc import jwt
-from joserfc.errors import JoseError
+from joserfc.errors import InvalidClaimError, JoseError
 from joserfc.jwk import ECKey, OKPKey, RSAKey
 from joserfc.jws import JWSRegistry
 
@@ -31,6 +31,7 @@ _SIGNS_WITH: Final = {
 ALGORITHMS: Final = tuple(dict.fromkeys([name for names in _SIGNS_WITH.values() for name in names]))
 TOKEN_BYTES_MAX: Final = 65_536
 KEYS_MAX: Final = 1_000
+QUOTED_MAX: Final = 200
 CANDIDATES_MAX: Final = 8
 """If a token's header does not say exactly which of the issuer's public keys has signed it, at most
 this many keys are tried."""
@@ -194,6 +195,8 @@ def check_token(token: bytes, keys: IssuerKeys, rules: TokenRules, wall_ms: int)
         checked = {name: each for name, each in claims.items() if name != "iat"}
         _claims(rules, wall_ms).validate(checked)
         expires_ms = int((claims["exp"] + rules.skew_s) * 1000)
+    except InvalidClaimError as error:
+        raise SaslFailed(f"the token is invalid: {_mismatch(error, claims, rules)}") from None
     except (JoseError, ValueError, TypeError, OverflowError, RecursionError) as error:
         raise SaslFailed(f"the token is invalid: {_reason(error)}") from None
     user = claims[rules.user_claim]
@@ -224,6 +227,19 @@ def _scopes(claim: object) -> frozenset[str]:
         return frozenset(claim.split())
     listed = claim if isinstance(claim, list) else []
     return frozenset([each for each in listed if isinstance(each, str)])
+
+
+def _mismatch(error: InvalidClaimError, claims: Mapping[str, object], rules: TokenRules) -> str:
+    """Describe a wrong claim for the log. The issuer and the audience are quoted: the signature is
+    verified by now, and they are no secrets."""
+    if error.claim == "iss":
+        name, expected = "issuer", rules.issuer
+    elif error.claim == "aud":
+        name, expected = "audience", ",".join(rules.audiences)
+    else:
+        return _reason(error)
+    found = repr(claims[error.claim])[:QUOTED_MAX]
+    return f"its {name} is {found}, but sasl.oauthbearer.expected.{name} is {expected!r}"
 
 
 def _reason(error: Exception) -> str:

@@ -84,6 +84,16 @@ def test_claims_that_are_not_accepted(keys: IssuerKeys, changes: dict[str, Any])
         authenticate(keys, signed(**changes))
 
 
+def test_a_wrong_issuer_or_audience_is_named_with_the_expected_one(keys: IssuerKeys) -> None:
+    with pytest.raises(SaslFailed, match=r"'account', but .*expected\.audience is 'kafka,broker'"):
+        authenticate(keys, signed(aud="account"))
+    with pytest.raises(SaslFailed, match=r"'https://issuer/', but .*issuer is 'https://issuer'"):
+        authenticate(keys, signed(iss="https://issuer/"))
+    with pytest.raises(SaslFailed) as refusal:
+        authenticate(keys, signed(aud="long\n" * 1000))
+    assert len(str(refusal.value)) < 400 and "\n" not in str(refusal.value)
+
+
 def handmade(algorithm: str, claims: bytes) -> bytes:
     """Signed with the public key as a secret, which everybody knows; or not at all."""
     head = urlsafe_b64encode(json.dumps({"alg": algorithm, "kid": "rsa"}).encode()).rstrip(b"=")
