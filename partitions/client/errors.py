@@ -43,6 +43,10 @@ class ClosedAtOnce(ConnectionResetError):
     """A broker has accepted a connection, and closed it before its first response."""
 
 
+class TokenUnavailable(OSError):
+    """The identity provider cannot be reached, or is overloaded. A retry may succeed."""
+
+
 class FailureStage(Enum):
     """Tells how far a failed request got, from no connection to a response with an error code."""
 
@@ -70,6 +74,8 @@ class ClientError(Exception):
     """If this is set, the broker has checked the client's credentials, and rejected them."""
     is_closed_at_once: bool = False
     """If this is set, the broker has closed a new connection before its first response."""
+    lacks_token: bool = False
+    """If this is set, the client could not log in, because the identity provider is unavailable."""
 
     def __post_init__(self) -> None:
         if self.failure is FailureStage.SETTINGS:
@@ -117,6 +123,8 @@ class ClientError(Exception):
             return replace(error, address=address, unknown=False, causes=())
         if isinstance(error, ClosedAtOnce):
             return cls(str(error), failure, address=address, is_closed_at_once=True)
+        if isinstance(error, TokenUnavailable):
+            return cls(str(error), failure, address=address, lacks_token=True)
         if isinstance(error, wire.MalformedFrame):
             return cls(
                 f"its response cannot be read: {error}", FailureStage.NO_RESPONSE, address=address

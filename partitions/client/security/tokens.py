@@ -19,6 +19,7 @@ from urllib.error import HTTPError
 from urllib.parse import urlencode
 
 from partitions.client import FailureStage
+from partitions.client.errors import TokenUnavailable
 from partitions.client.security.authentication import SecretRefused, refused
 
 RESPONSE_BYTES_MAX: Final = 1 << 20
@@ -117,7 +118,7 @@ class Provider:
             if error.code in _WRONG_SECRET:
                 return SecretRefused(advised, FailureStage.SETTINGS)
             passes = error.code >= HTTPStatus.INTERNAL_SERVER_ERROR or error.code in _BUSY
-        return OSError(reason) if passes else refused(advised)
+        return TokenUnavailable(reason) if passes else refused(advised)
 
     def _fetch(self) -> tuple[str, float | None]:
         """Return a new token, and its lifetime in seconds if the provider tells that."""

@@ -52,6 +52,7 @@ ADVICE: Final[Mapping[int, str]] = {
 }
 """Added to errors whose message from the broker does not say what to do."""
 ADVERTISED: Final = "do the brokers advertise addresses that you can reach?"
+WHY_NO_TOKEN: Final = "is the identity provider running, and is its CA trusted (https.ca.location)?"
 _TIMED_OUT: Final = (
     ErrorCode.REQUEST_TIMED_OUT,
     ErrorCode.NOT_CONTROLLER,
@@ -295,6 +296,8 @@ def failure(
     kind, advice = type_of(error.code), ADVICE.get(error.code, "")
     if error.unknown and error.failure is not FailureStage.ERROR_CODE:
         kind, advice = TimedOut, timeout_advice(unknown=True)
+    elif error.lacks_token:
+        kind, advice = down, WHY_NO_TOKEN
     elif error.failure is FailureStage.UNREACHABLE:
         kind, advice = down, f"is it running, and {ADVERTISED}"
     elif error.failure is FailureStage.NO_RESPONSE or error.code in _TIMED_OUT:
@@ -324,6 +327,8 @@ def nobody_responds(errors: Sequence[ClientError], address_option: str = "--boot
         e for e in errors if e.failure in (FailureStage.SETTINGS, FailureStage.ERROR_CODE)
     ]:
         return type_of(responded[0].code)(f"no broker can be queried: {reasons}")
+    if without_token := [each for each in errors if each.lacks_token]:
+        return Unreachable(f"cannot log in: {without_token[0].reason}", WHY_NO_TOKEN)
     if any(each.failure is FailureStage.NO_RESPONSE for each in errors):
         return TimedOut(f"connected, but no broker responds: {reasons}", f"one {WHY_SILENT}")
     return Unreachable(

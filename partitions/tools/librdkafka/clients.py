@@ -72,20 +72,21 @@ def reach(target: Target) -> None:
     raise connecting.nobody_responds(errors)
 
 
-def check_security(target: Target, address: Address, limit_s: float) -> None:
+def check_security(target: Target, address: Address, limit_s: float) -> ClientError | None:
     """Fail with advice if the broker at `address` rejects the user's TLS or authentication
-    settings, which are in `target`."""
+    settings, which are in `target`. Any other error may pass, and is returned."""
     if dict(target.client_settings).get("ssl.curves.list"):
-        return  # librdkafka offers all of them, and our client only one
+        return None  # librdkafka offers all of them, and our client only one
     try:
         connecting.security(target)
     except Failed:
-        return  # librdkafka supports more, and reports what is wrong
+        return None  # librdkafka supports more, and reports what is wrong
     with connecting.connected(target) as client:
         asking = connecting.ask(client, address, limit_s, lambda one, at: one.metadata([], at))
         found = connecting.complete(asking)
     if isinstance(found, ClientError) and found.failure is FailureStage.SETTINGS:
         raise connecting.nobody_responds([found])
+    return found if isinstance(found, ClientError) else None
 
 
 def tls_refusal(target: Target) -> str:
@@ -218,13 +219,14 @@ def metadata(
     from confluent_kafka import KafkaException
 
     suspicious_s = time.monotonic() + SUSPICIOUS_S
+    obstacle: ClientError | None = None
 
     def look() -> None:
-        nonlocal suspicious_s
+        nonlocal suspicious_s, obstacle
         check()
         if time.monotonic() > suspicious_s:
             suspicious_s = math.inf
-            check_security(target, target.bootstrap[0], SUSPICIOUS_S)
+            obstacle = check_security(target, target.bootstrap[0], SUSPICIOUS_S)
 
     try:
         with waiting(f"connected, waiting for a response from {target.servers}"):
@@ -239,6 +241,9 @@ def metadata(
                 client.poll(0)
             if logins.reason:
                 raise AuthenticationFailed(f"cannot log in: {logins.reason}") from error
+        # librdkafka reports an outage of the identity provider only after its own long retries.
+        if obstacle is not None and obstacle.lacks_token:
+            raise TimedOut(f"cannot log in: {obstacle.reason}", connecting.WHY_NO_TOKEN) from error
         raise TimedOut(
             f"connected, but no broker responds within {target.timeout_s:g} s ({target.servers}); "
             f"one {WHY_SILENT}"

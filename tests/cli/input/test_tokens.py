@@ -11,12 +11,16 @@ from types import SimpleNamespace
 from urllib.parse import parse_qsl
 
 import pytest
+from confluent_kafka import KafkaError, KafkaException
 from joserfc import jwk, jwt
 
-from partitions.client import ClientError
+from partitions.client import Address, ClientError, FailureStage
 from partitions.client.security import tokens
+from partitions.tools.admin.connecting import failure
 from partitions.tools.client_settings.security import GRANTS, parse
-from partitions.tools.errors import Failed
+from partitions.tools.errors import Failed, TimedOut, Unreachable
+from partitions.tools.librdkafka import clients
+from partitions.tools.target import Target
 from tests.cli.input.test_destination import decided
 
 BEARER = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n"
@@ -120,6 +124,30 @@ def test_only_an_outage_of_the_provider_is_retried(provider, status, body, error
     provider.status, provider.body = status, body
     with pytest.raises(error, match="no token from http://127"):
         next(authenticator(provider.setting | SECRET).exchange("a"))
+
+
+def test_an_outage_of_the_provider_is_not_blamed_on_the_brokers(provider, monkeypatch):
+    provider.status, broker = 503, Address("broker", 1)
+    with pytest.raises(OSError, match="503") as outage:
+        next(authenticator(provider.setting | SECRET).exchange("a"))
+    error = ClientError.broken(outage.value, FailureStage.UNREACHABLE, broker, 1)
+    for failed in (failure(error), failure(ClientError.of_all([error]))):
+        assert isinstance(failed, Unreachable) and "identity provider" in failed.advice
+
+    checked = threading.Event()
+
+    def check_security(*_):
+        checked.set()
+        return error
+
+    def list_topics(timeout):
+        assert checked.wait(timeout)
+        raise KafkaException(KafkaError(KafkaError._TRANSPORT))
+
+    monkeypatch.setattr(clients, "SUSPICIOUS_S", 0)
+    monkeypatch.setattr(clients, "check_security", check_security)
+    with pytest.raises(TimedOut, match="cannot log in: no token from"):
+        clients.metadata(SimpleNamespace(list_topics=list_topics), Target((broker,), 30, ()))
 
 
 def test_a_token_is_replaced_in_time_and_outlasts_a_busy_provider(provider, monkeypatch):
