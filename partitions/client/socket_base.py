@@ -65,6 +65,8 @@ class SocketNetwork:
         self.lookup_s = lookup_s
         self.on_slow_lookup = on_slow_lookup
         self.doubts_settings = doubts_settings
+        self.responding: set[Address] = set()
+        """The addresses that have ever responded, and so have the client's setting of TLS."""
 
     def now_s(self) -> float:
         """Return the time in seconds on the monotonic clock."""
@@ -397,6 +399,9 @@ class SocketConnection(ClientConnection):
                     self._socket = tls.encrypted(self._socket, host, context)
                 except tls.TlsRefused as error:
                     at_once = isinstance(error.__cause__, tls.CLOSED)
+                    if at_once and self._address in network.responding:
+                        reason = "the connection was closed without a response"
+                        raise ClosedAtOnce(reason) from error
                     wrong = _wrong_settings(str(error), is_closed_at_once=at_once)
                     raise self._refused(wrong) from error
             self._socket.setblocking(False)
@@ -414,6 +419,7 @@ class SocketConnection(ClientConnection):
             if key is not wire.ApiKey.API_VERSIONS and key not in LOGIN_APIS:
                 security.refusals.has_worked = True
         self._has_responded = True
+        self._network.responding.add(self._address)
         if key is not wire.ApiKey.API_VERSIONS:
             self._network.doubts_settings = False
 

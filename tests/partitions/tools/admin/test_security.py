@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 import ssl
 import subprocess
+import threading
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -15,7 +16,7 @@ from confluent_kafka import KafkaException, Producer
 
 from cli.shared_options import Address, Target
 from partitions import wire
-from partitions.client import FailureStage
+from partitions.client import Client, FailureStage
 from partitions.client.security.authentication import Password
 from partitions.tools.admin import connecting
 from partitions.tools.admin.cluster_description import running
@@ -46,6 +47,38 @@ def test_tls_to_a_port_without_it(answer: bytes) -> None:
 
     with server(serve) as address:
         assert "does not respond in TLS" in why_not(address, security_protocol="SSL")
+
+
+def test_a_port_that_has_responded_in_tls_is_not_said_to_lack_it() -> None:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    AUTHORITY.issue_cert("127.0.0.1").configure_cert(context)
+
+    def respond_and_then_close() -> None:
+        with context.wrap_socket(listener.accept()[0], server_side=True) as connection:
+            header, _ = wire.decode_request(connection.recv(4096)[4:])
+            response = wire.api_versions.ApiVersionsResponse()
+            parts = wire.encode_response(response.API_KEY, 0, header.correlation_id, response)
+            connection.sendall(b"".join(parts))
+        listener.accept()[0].close()
+
+    async def versions(client: Client, address: Address) -> object:
+        connection = await client.connect(address)
+        return await connection.request(wire.api_versions.ApiVersionsRequest(), 0, PATIENCE_S)
+
+    settings = ("security.protocol", "SSL"), ("ssl.ca.pem", AUTHORITY.cert_pem.bytes().decode())
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(PATIENCE_S)
+        address = Address(*listener.getsockname())
+        thread = threading.Thread(target=respond_and_then_close)
+        thread.start()
+        with connecting.connected(Target((address,), PATIENCE_S, settings)) as client:
+            first, second = [
+                connecting.complete(connecting.ask(client, address, PATIENCE_S, versions))
+                for _ in range(2)
+            ]
+        thread.join()
+    assert isinstance(first, wire.api_versions.ApiVersionsResponse)
+    assert second.failure is FailureStage.UNREACHABLE and "TLS" not in second.reason
 
 
 def test_a_port_with_authentication_tells_its_versions_first(quorate) -> None:
