@@ -8,6 +8,7 @@ import pytest
 
 from cli.copying.objects import BACKUP_INPUTS, BackupLocation, open_objects
 from cli.exits import ExitCode
+from partitions.client import ClientError, FailureStage
 from partitions.copy.cluster.describing import HIDDEN_TOPICS
 from partitions.object_stores import cloud, cloud_errors
 from partitions.tools.errors import Invalid, PreconditionFailed
@@ -41,6 +42,18 @@ def test_a_backup_that_may_see_no_topic_fails(
     assert (result.code, HIDDEN_TOPICS in result.err) == (code, bool(omitted))
     if code:
         assert json.loads(result.err.splitlines()[-1])["error_kind"] == "denied"
+
+
+@pytest.mark.parametrize("options", [(), ("--dry-run",)])
+def test_a_restore_that_loses_the_cluster_says_how_to_resume(
+    options, quorate, monkeypatch, tmp_path
+):
+    async def restore(*arguments, **more):
+        raise ClientError("no response", FailureStage.NO_RESPONSE)
+
+    monkeypatch.setattr("cli.copying.backups.restore", restore)
+    result = quorate("backup", "restore", str(tmp_path), "-b", "unused.invalid:1", *options)
+    assert (result.code, "repeat the command" in result.err) == (4, not options)
 
 
 def save(site, folder):

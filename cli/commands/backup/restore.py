@@ -17,7 +17,14 @@ from cli.input.connection_options import same_cluster_options
 from cli.input.values import MomentType
 from cli.shared_options import Setting, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
-from partitions.tools.errors import Differs, Failed, Invalid
+from partitions.tools.errors import (
+    ClusterUnavailable,
+    Differs,
+    Failed,
+    Invalid,
+    TimedOut,
+    Unreachable,
+)
 
 if TYPE_CHECKING:
     from cli.copying.backups import Document
@@ -155,7 +162,13 @@ def restore(
     )
     work = partial(backups.restore, location, target, choice=choice, options=options, store=store)
     cluster_options = same_cluster_options(click.get_current_context(), target.servers)
-    done, findings = running.run(partial(work, dry_run=dry_run, cluster_options=cluster_options))
+    work = partial(work, dry_run=dry_run, cluster_options=cluster_options)
+    try:
+        done, findings = running.run(work)
+    except (ClusterUnavailable, TimedOut, Unreachable):
+        if not dry_run:
+            note("quorate: if the restore has begun, repeat the command to resume it")
+        raise
     if output == "json":
         emit_json(done)
     else:
