@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from base64 import b64encode
 from itertools import dropwhile
@@ -64,7 +65,8 @@ def test_rotating_a_password(site):
 
 @pytest.mark.guard
 def test_erasing_a_customer(site):
-    """The record of `cy` is alone in its partition, and older than the default retention."""
+    """The record of `cy` is alone in its partition, and older than the default retention. The
+    backup has a user's credentials."""
     machine = site.machine(DESK)
     machine.run("mkdir objects")
     tiering = f'remote.log.storage.url = "file://{machine.home}/objects"\n'
@@ -79,13 +81,17 @@ def test_erasing_a_customer(site):
         for topic in customers orders; do
             printf 'ann:Elm Street\nbob:Oak \xff Lane\n' | quorate produce $topic -K :
         done
-        quorate backup create ./backup
+        quorate user create alice --generate
+        echo 'correct horse battery staple' > passphrase
+        quorate backup create ./backup --passphrase-file passphrase
         until grep -rq 'Elm Street' objects; do sleep 0.5; done
         grep -rq 'Elm Street' backup
     """)
     page = blocks(DOCS / "operate/backup.md")
     for block in dropwhile(lambda each: "ann:NULL" not in each.text, page):
         follow(block, machine)
+    (point,) = json.loads(machine.run("quorate backup list ./backup -o json"))
+    assert point["users"]
     search = "grep -rl --exclude-dir wal 'Elm Street' backup objects /var/lib/quorate"
     wait_for(lambda: not machine.run(f"{search} || true"), SOON_S, "the last copy's deletion")
     machine.run('quorate topic create later -p 3; echo "$old" | quorate produce later --input json')
