@@ -58,6 +58,7 @@ def test_operations(site):
         add_broker(site, brokers[0], source)
         page.take("voters add $n")  # test_recipes.py begins with one broker
         page.repeat("--leaders-only")
+        assert "removed: yes" in page.follow("broker decommission")
         for tested_below in ("restart_with", "meta serve", "systemctl stop", "systemctl start"):
             page.take(tested_below)
     check_records(desk)
