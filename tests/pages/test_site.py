@@ -78,6 +78,8 @@ def test_the_search_leads_from_a_readers_words_to_the_section(built, tmp_path):
             "My broker won't start": "troubleshooting.html#a-broker-does-not-start",
             "How to backup and restore etcd": "embed/recovery.html#backups",
             "How do I clear a Kafka topic?": "topics.html#purge",
+            "consumer kicked out of group": "troubleshooting.html#a-group-keeps-rebalancing",
+            "noisy application": "troubleshooting.html#a-client-floods",
             "CommitFailedException": "client-errors.html#commitfailed",
             "retention.ms": "configuration.html#entry-retention.ms",
         }.items():
