@@ -45,8 +45,12 @@ T = TypeVar("T")
 SKEW_S: Final = 60
 """The provider's clock may differ from the console's by this much."""
 ERROR_BYTES_MAX: Final = 65_536
+LOGOUT_URL_MAX: Final = 3000
+"""By default, nginx fails a response whose headers have more than 4 KiB."""
 _BUSY: Final = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
 _OUTAGE_ERRORS: Final = ("server_error", "temporarily_unavailable")
+_CLIENT_ERRORS: Final = ("invalid_client", "unauthorized_client")
+"""Keycloak uses the second for a wrong client secret."""
 _Token = Annotated[str, msgspec.Meta(pattern=r"\A[ -~]*\Z", max_length=TOKEN_BYTES_MAX)]
 
 
@@ -156,12 +160,14 @@ class OpenIdProvider:
     def logout_url(self, id_token: str = "") -> str | None:
         """Return the URL at which users end their session with the provider, without blocking.
 
-        Some providers require the ID token, and others ask for a confirmation without it.
+        Some providers require the ID token, and others ask for a confirmation without it. It is
+        left out if it is too long for a redirect, as with many groups.
         """
         if self._discovery is None or not (url := self._discovery.end_session_endpoint):
             return None
-        hint = [("id_token_hint", id_token)] if id_token else []
-        return add_params_to_uri(url, [("client_id", self.settings.client_id), *hint])
+        url = add_params_to_uri(url, [("client_id", self.settings.client_id)])
+        with_hint = add_params_to_uri(url, [("id_token_hint", id_token)])
+        return with_hint if id_token and len(with_hint) <= LOGOUT_URL_MAX else url
 
     def redeem(self, code: str, verifier: str, issuer: str | None) -> TokenResponse:
         """Exchange a code for tokens. `issuer` is the redirect's parameter `iss` (RFC 9207)."""
@@ -263,7 +269,9 @@ def _failure(url: str, response: HTTPError) -> SignOnFailed:
     if code == "invalid_grant":
         return GrantRefused(text)
     # A proxy's refusal has no code. Neither it nor a wrong client secret is about one login.
-    return SignOnFailed(text) if code in ("", "invalid_client") else RequestRefused(text)
+    if not code or code in _CLIENT_ERRORS or response.code == HTTPStatus.UNAUTHORIZED:
+        return SignOnFailed(text)
+    return RequestRefused(text)
 
 
 def _parsed(body: bytes, kind: type[T], url: str) -> T:

@@ -115,9 +115,14 @@ class SessionTokens:
 
         Keycloak can grant a scope without naming it, and then leaves that scope's audience and
         groups out of the next token. So if something is missing, ask again without any scopes,
-        which stands for the whole grant.
+        which stands for the whole grant. That also serves providers that refuse scopes here.
         """
-        tokens = self._exchange(self._scopes)
+        try:
+            tokens = self._exchange(self._scopes)
+        except GrantRefused:
+            raise
+        except RequestRefused:
+            return self._exchange([])
         has_unnamed_scopes = not set(self._provider.settings.all_scopes) <= set(self._scopes)
         lost = self._contents - tokens.contents
         if has_unnamed_scopes and lost:

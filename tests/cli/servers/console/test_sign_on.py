@@ -417,6 +417,14 @@ async def test_a_refresh_repeats_the_scopes_that_were_granted(scene, visitor):
     ]
 
 
+async def test_a_provider_may_refuse_scopes_in_a_refresh(scene, visitor):
+    await visitor.log_in()
+    provider, refusal = scene.provider, (400, {"error": "invalid_request"})
+    provider.on_request = lambda: refusal if "scope" in provider.forms[-1] else None
+    await scene.wait(EXPIRED_S)
+    assert (await visitor.status(), scene.refreshes) == (200, 2)
+
+
 async def test_a_refresh_keeps_a_scope_that_the_provider_does_not_name(scene, visitor):
     provider = scene.provider
     scene.reconfigure(scopes=("kafka",))
@@ -538,6 +546,8 @@ async def test_polling_does_not_extend_a_session(scene, visitor, monkeypatch):
         (403, b"<html>"),
         (400, {"error": "temporarily_unavailable"}),
         (401, {"error": "invalid_client"}),
+        (400, {"error": "unauthorized_client"}),
+        (401, {"error": "access_denied"}),
     ],
 )
 async def test_a_session_outlasts_an_outage(scene, visitor, failure):
@@ -598,6 +608,13 @@ async def test_only_the_browser_that_has_left_gets_the_hint_for_the_provider(sce
     assert await stranger.log_out_of_provider() == without_hint
     assert await visitor.log_out_of_provider() == without_hint | {"id_token_hint": id_token}
     assert await visitor.log_out_of_provider() == without_hint
+
+
+async def test_a_hint_that_is_too_long_for_a_proxy_is_left_out(scene, visitor):
+    scene.provider.id_changes = {"groups": [f"/company/department/team-{n}" for n in range(100)]}
+    await visitor.log_in()
+    await visitor.log_out()
+    assert await visitor.log_out_of_provider() == {"client_id": CLIENT_ID}
 
 
 def test_hints_are_limited(monkeypatch):
