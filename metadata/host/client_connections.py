@@ -33,7 +33,7 @@ from raftlog.cbor_schema import ANYTHING, CborSchema
 from raftlog.engine.network.handshake import other_secret
 from raftlog.errors import PeerFault, WrongSecret
 from raftlog.framing import PREFIX, FrameTaker
-from raftlog.host.accepting import accept
+from raftlog.host.accepting import Acceptor, accept
 from raftlog.host.authentication import demand_proof, draw_nonce, prove, read_hello_frame
 from raftlog.host.connecting import Connector, Patience
 from raftlog.host.limited_log import Complaints
@@ -400,8 +400,9 @@ async def serve_connections(
     """Accept connections, and `serve` each of them. Connections beyond `most` at a time are
     closed.
 
-    Only one is accepted in each turn of the event loop. So a burst of short connections waits in
-    the backlog while the earlier ones are answered, instead of running into the limit.
+    From a quarter of that limit on, only one is accepted in each turn of the event loop. So a burst
+    of short connections waits in the backlog while the earlier ones are answered, instead of
+    running into the limit.
     """
     listener.setblocking(False)
     held: Counter[str] = Counter()
@@ -414,9 +415,11 @@ async def serve_connections(
         if left := held.pop(host) - 1:
             held[host] = left
 
+    acceptor = Acceptor(listener, lines)
     async with trio.open_nursery() as nursery:
         while True:
-            sock, peer = await accept(listener, lines)
+            has_room = len(nursery.child_tasks) < most // 4
+            sock, peer = await (acceptor.accept() if has_room else accept(listener, lines))
             if len(nursery.child_tasks) < most:
                 nursery.start_soon(run, sock, peer.rpartition(":")[0])
             else:

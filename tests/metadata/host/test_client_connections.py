@@ -37,6 +37,25 @@ async def test_a_burst_of_short_connections_waits_in_the_backlog():
     assert len(answered) == 50
 
 
+async def test_far_from_the_limit_a_burst_needs_no_turn_for_each_connection():
+    served, turns = [], 0
+
+    async def serve(sock):
+        served.append(turns)
+
+    with ExitStack() as stack:
+        listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+        for _ in range(50):
+            stack.enter_context(socket.create_connection(listener.getsockname()))
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(serve_connections, listener, serve, 1000, Mock())
+            while len(served) < 50:
+                turns += 1
+                await trio.lowlevel.checkpoint()
+            nursery.cancel_scope.cancel()
+    assert len(set(served)) < 10
+
+
 async def meet(sent, handshake_s):
     """Return whether a client that has sent this much is served."""
 
