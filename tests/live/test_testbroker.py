@@ -225,6 +225,21 @@ def test_a_mock_that_is_in_force_at_the_import_is_not_kept() -> None:
     assert own.run(["echo", "real"], capture_output=True).stdout == b"real\n"
 
 
+def test_a_project_may_have_a_module_named_subprocess(tmp_path: Path, monkeypatch) -> None:
+    (tmp_path / "subprocess.py").touch()
+    monkeypatch.syspath_prepend(tmp_path)
+    assert run_path(unmocked.__file__)["subprocess"].run(["true"]).returncode == 0
+
+
+def test_processes_start_after_gevent_has_patched_the_program() -> None:
+    program = (
+        f"import runpy; own = runpy.run_path({unmocked.__file__!r})['subprocess']\n"
+        "import gevent.monkey; gevent.monkey.patch_all()\n"
+        "raise SystemExit(own.run(['sh', '-c', 'exit 7']).returncode)"
+    )
+    assert subprocess.run([sys.executable, "-c", program], timeout=60, check=False).returncode == 7
+
+
 def test_a_test_may_mock_subprocess(tmp_path: Path) -> None:
     (tmp_path / "topics.toml").write_text("[topics.declared]\npartitions = 1\n")
     settings = {"heartbeat.interval.ms": 100}
