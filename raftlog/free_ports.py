@@ -28,7 +28,7 @@ def pick(count: int) -> list[int]:
     picked: list[int] = []
     for _ in range(ATTEMPTS_MAX):
         port = random.randrange(LOWEST_PICKED, highest, 2)
-        if _reserve(port):
+        if _reserve(port, _far_from(port, highest)):
             picked.append(port)
             if len(picked) == count:
                 return picked
@@ -37,16 +37,23 @@ def pick(count: int) -> list[int]:
     )
 
 
-def _reserve(port: int) -> bool:
-    """Reserve a port against other clusters that start at the same time (pytest-xdist).
+def _far_from(port: int, highest: int) -> int:
+    """Return the odd port, half of the range away, whose UDP side reserves this even one.
 
-    Only even ports are picked, and the reservation is the next UDP port. That leaves both sides of
-    the port itself to its user: Consul, for example, gossips over TCP and UDP with one number.
+    That leaves the port and its neighbours to their user: Consul gossips over TCP and UDP with one
+    number, and other systems take the next one for that.
     """
+    pairs = (highest + 1 - LOWEST_PICKED) // 2
+    pair = (port - LOWEST_PICKED) // 2
+    return LOWEST_PICKED + 2 * ((pair + pairs // 2) % pairs) + 1
+
+
+def _reserve(port: int, reserving_port: int) -> bool:
+    """Reserve a port against other clusters that start at the same time (pytest-xdist)."""
     with socket.socket(type=socket.SOCK_DGRAM) as reservation:
         try:
             # First, so that no probe occupies a port that somebody else is about to bind.
-            reservation.bind(("127.0.0.1", port + 1))
+            reservation.bind(("127.0.0.1", reserving_port))
             for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
                 with socket.socket(type=kind) as probe:
                     probe.bind(("127.0.0.1", port))

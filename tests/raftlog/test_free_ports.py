@@ -19,3 +19,11 @@ def test_a_picked_port_is_free_for_tcp_and_udp_and_is_not_picked_again(monkeypat
     )
     assert free_ports.pick(1) != [port]
     assert not first_tries
+
+
+def test_each_port_has_its_own_reservation_which_is_none_of_its_neighbours() -> None:
+    for highest in (10_999, 32_767, 32_768):
+        ports = range(free_ports.LOWEST_PICKED, highest, 2)
+        reserved = {free_ports._far_from(port, highest): port for port in ports}
+        assert len(reserved) == len(ports) and max(reserved) <= highest
+        assert all(other % 2 and abs(other - port) > 100 for other, port in reserved.items())
