@@ -63,6 +63,7 @@ ADMINISTRATION: Final = "administration"
 of each kind that the cluster accepted and that had something to do."""
 LEFT_BEHIND: Final = "left behind"
 STOP_FAILED: Final = "stop failed"
+NO_UDP: Final = "the proxies carry no UDP: if the nodes need it, use --links namespaces"
 OF_THE_RUN: Final = (
     STOP_FAILED,
     LEFT_BEHIND,
@@ -222,7 +223,6 @@ def make(options: RunOptions, directory: Path, watch: Watch) -> Verdict:
     try:
         with explained(users, directory), _links(options) as links:
             options = options._replace(links=links.kind)
-            _warn_of_udp(SYSTEMS[options.system], links)
             observed = _run(options, directory, links, watch, unhealed)
     except BaseException as error:
         reason = str(error) or type(error).__name__
@@ -265,10 +265,20 @@ def _links(options: RunOptions) -> AbstractContextManager[Links]:
     return open_machines(options.ssh, wanted)
 
 
-def _warn_of_udp(adapter: type[System], links: Links) -> None:
-    """Warn before the system starts, which it may fail to do. Our own systems use only TCP."""
-    if isinstance(links, Proxies) and not adapter.__module__.startswith("jepsen.systems."):
-        log.warning("the proxies carry no UDP: if the nodes need it, use --links namespaces")
+def _start(system: System, calls: AdapterCalls) -> None:
+    """Start the system. Behind proxies, warn if it uses UDP, or if that may be why it has not
+    started. Our own systems use only TCP."""
+    links = getattr(system, "links", None)
+    if not isinstance(links, Proxies) or type(system).__module__.startswith("jepsen.systems."):
+        calls.start()
+        return
+    try:
+        calls.start()
+    except Exception:
+        log.warning(NO_UDP)
+        raise
+    if links.nodes_use_udp():
+        log.warning(NO_UDP)
 
 
 def _refusal(adapter: type[System], fault: str) -> str:
@@ -398,7 +408,7 @@ def _observe(
     """Start the system, and run the workload. If the adapter hangs during the faults, the history
     ends there: it can still show anomalies, but is not valid."""
     plan, left_out = injectable(plan, system, workload)
-    calls.start()
+    _start(system, calls)
     untested = []
     with files.Recorder(directory / HISTORY) as history:
         run = LiveRun(plan, system, workload, history.append, directory, calls)

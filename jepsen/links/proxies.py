@@ -8,6 +8,8 @@ listen on ::1, and proxies on 127.0.0.1.
 
 from __future__ import annotations
 
+import errno
+import socket
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
@@ -55,6 +57,7 @@ class Proxies(Links):
         self.only_for_clients: set[int] = set()
         """The ports to which no node connects. That spares asking for the owners of connections,
         which without /proc takes a run of `lsof`."""
+        self._targets: list[Address] = []
         self._is_bypassed = True
         self._aliases = _has_aliases()
         self._directions: dict[Link, Direction] = {
@@ -70,6 +73,7 @@ class Proxies(Links):
     def publish(self, node: int, port: int, relay: Callable[[], Relay] = PassThrough) -> None:
         address = self.address(node), port
         target = self.listens(node), port
+        self._targets.append(target)
         self._thread.open(address, target, relay, partial(self._directions_of, node, address))
 
     def publish_any(
@@ -107,6 +111,18 @@ class Proxies(Links):
 
     def is_bypassed(self) -> bool:
         return self._is_bypassed
+
+    def nodes_use_udp(self) -> bool:
+        """Return whether a node has bound the UDP side of a published port."""
+        family = socket.AF_INET if self._aliases else socket.AF_INET6
+        for target in self._targets:
+            with socket.socket(family, socket.SOCK_DGRAM) as probe:
+                try:
+                    probe.bind(target)
+                except OSError as error:
+                    if error.errno == errno.EADDRINUSE:
+                        return True
+        return False
 
     def release(self) -> None:
         """Deliver at once all data that a relay or a slow link has delayed."""

@@ -26,7 +26,7 @@ WRITES = '0 ok txn [["write", "x", 1], ["write", "y", 1]]; 1 ok txn [["read", "y
         ("counter", "0 ok add 2; 1 info add -3; 2 ok read %s", "-1", "3"),
         ("counter", "0 ok add 2; 1 invoke add 3; 2 ok read 5; 1 %s add 3", "ok", "fail"),
         ("counter", "0 ok add 1; 2 invoke read; 0 ok add 2; 2 ok read %s", "1", "0"),
-        ("counter", "0 ok add 5; 1 info add 2; 2 ok read 7; 2 ok read %s", "7", "5"),
+        ("counter", "0 ok add 5; 1 info add 2; 2 ok read 7; 2 ok read %s", "5", "4"),
         ("counter", "0 ok add 7; 1 info add -2; 2 ok read 7; 2 ok read %s", "5", "4"),
         (
             "list-append",
@@ -56,6 +56,18 @@ def test_each_checker_tells_right_from_wrong(workload, text, good, bad):
 )
 def test_a_history_that_tests_nothing_is_unknown(workload, text):
     assert judge(completed(history(text)), AnalysisOptions(workload)).valid is None
+
+
+def test_a_counter_that_goes_back_within_its_bounds_is_only_counted():
+    found = completed(history("0 ok add 5; 1 info add 2; 2 ok read 7; 2 ok read 5; 3 ok read 5"))
+    verdict = judge(found, AnalysisOptions("counter"))
+    assert (verdict.valid, verdict.figures["reads that went back"]) == (True, 1)
+
+
+def test_only_a_read_may_be_short():
+    found = completed(history('0 info txn [["append", 1]]; 1 ok txn [["append", 1, 1]]'))
+    with pytest.raises(ValueError, match="expected 3"):
+        judge(found, AnalysisOptions("list-append"))
 
 
 def test_a_register_may_have_an_initial_value():

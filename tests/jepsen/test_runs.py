@@ -1,6 +1,8 @@
 from __future__ import annotations
 
 import json
+import socket
+from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
@@ -17,6 +19,7 @@ from jepsen.live import runner
 from jepsen.live.runner import LivePlan, RunProgress
 from jepsen.systems import SYSTEMS
 from jepsen.workloads.register import RegisterWorkload
+from raftlog import free_ports
 from tests.jepsen.memory import MemorySystem, RefusingClient
 
 OPTIONS = runs.RunOptions(
@@ -113,10 +116,33 @@ def test_links_that_cannot_be_set_up_are_refused_only_if_a_fault_needs_them(tmp_
         runs.make(asked, runs.new_directory(tmp_path, asked), lambda _: None)
 
 
-def test_a_run_says_that_proxies_carry_no_udp(tmp_path, caplog) -> None:
+@pytest.mark.parametrize("node", ["uses only TCP", "uses UDP", "does not start"])
+def test_a_run_says_that_proxies_carry_no_udp_if_that_may_matter(
+    tmp_path, caplog, monkeypatch, node
+) -> None:
+    class Gossiping(MemorySystem):
+        def __init__(self, directory, links, nodes):
+            super().__init__(directory, links, nodes)
+            self.links = links
+
+        def start(self):
+            if node == "does not start":
+                raise Unsuitable("no quorum")
+            (port,) = free_ports.pick(1)
+            self.links.publish(1, port)
+            if node == "uses UDP":
+                host = self.links.listens(1)
+                family = socket.AF_INET6 if ":" in host else socket.AF_INET
+                stack.enter_context(socket.socket(family, socket.SOCK_DGRAM)).bind((host, port))
+            super().start()
+
+    monkeypatch.setitem(SYSTEMS, "memory", Gossiping)
     asked = OPTIONS._replace(links="proxies", plan=replace(OPTIONS.plan, faults=["loss"]))
-    runs.make(asked, runs.new_directory(tmp_path, asked), lambda _: None)
-    assert "the proxies carry no UDP" in caplog.text
+    with ExitStack() as stack:
+        if node == "does not start":
+            stack.enter_context(pytest.raises(Unsuitable, match="no quorum"))
+        runs.make(asked, runs.new_directory(tmp_path, asked), lambda _: None)
+    assert (runs.NO_UDP in caplog.text) == (node != "uses only TCP")
 
 
 def test_the_latest_run_is_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -2,7 +2,9 @@
 
 A read must contain the additions that were acknowledged before it began. It may contain any other
 that began before it completed, and did not fail. So it has a lower and an upper bound.
-Until a negative addition has begun, a process also never reads less than it has read before.
+
+Reads that return less than the same process's last one, before any negative addition has begun, are
+only counted. Jepsen allows them, and a correct quorum read can miss an unacknowledged addition.
 """
 
 from __future__ import annotations
@@ -14,6 +16,7 @@ from jepsen.checkers.verdict import EXAMPLES_MAX, Verdict
 from jepsen.histories.operation import FAIL, INVOKE, NEMESIS, OK, Op, spans
 
 ANOMALY: Final = "counter-out-of-bounds"
+WENT_BACK: Final = "reads that went back"
 
 
 def judge(history: Iterable[Op]) -> Verdict:
@@ -27,7 +30,7 @@ def judge(history: Iterable[Op]) -> Verdict:
     running: dict[int | str, tuple[Op, int, int]] = {}
     last_read: dict[int | str, int] = {}
     wrong: list[str] = []
-    number = reads = count = 0
+    number = reads = count = went_back = 0
     for op in history:
         if op.process == NEMESIS:
             continue
@@ -48,10 +51,12 @@ def judge(history: Iterable[Op]) -> Verdict:
             # every decrement begun by its end. The highest is the mirror image.
             low, high = up + begun[1], down + begun[0]
             if not begun[1]:
-                low = max(low, last_read.get(op.process, 0))
-                last_read[op.process] = min(op.value or 0, high)
+                went_back += (op.value or 0) < last_read.get(op.process, 0)
+                last_read[op.process] = op.value or 0
             if not low <= (op.value or 0) <= high and (count := count + 1) <= EXAMPLES_MAX:
                 who = f"process {op.process}'s read at {invoke.time / 1e9:.6f} s"
                 wrong.append(f"{who} returned {op.value}, but the counter was {low} to {high}")
     figures = {"reads": reads, "anomalies": {ANOMALY: count} if count else {}}
+    if went_back:
+        figures[WENT_BACK] = went_back
     return Verdict(not wrong if reads else None, {ANOMALY: wrong} if wrong else {}, figures)

@@ -185,4 +185,8 @@ def _with_empty_reads(parts: Any) -> Any:
     """Complete Elle's short form `["r", key]` of a read without a result."""
     if not isinstance(parts, list):
         return parts
-    return [[*part, None] if isinstance(part, list) and len(part) == 2 else part for part in parts]
+    return [[*part, None] if _is_short_read(part) else part for part in parts]
+
+
+def _is_short_read(part: object) -> bool:
+    return isinstance(part, list) and len(part) == 2 and part[0] == "r"
