@@ -525,10 +525,12 @@ async def _planned(
     topic = origin.topic
     if choice.all_records:
         plan.generations[topic.id] = await repository.folders(f"{layout.RECORDS}/{topic.id}")
+    findings: dict[SourcePartition, list[CopyFinding]] = {at: [] for at in origin.partitions()}
     spans = await repository.each(
-        partial(_partition, repository, keys, plan, held[at], choice, at)
-        for at in origin.partitions()
+        partial(_partition, repository, keys, plan, held[at], choice, at, own)
+        for at, own in findings.items()
     )
+    plan.findings += chain(*findings.values())
     while len(spans) > len(topic.partitions) and spans[-1].start == spans[-1].end:
         spans.pop()  # it was added after the time
     faults = origin.before.faults if origin.before else []
@@ -559,6 +561,7 @@ async def _partition(
     held: Holding,
     choice: RestoreSelection,
     topic_partition: SourcePartition,
+    findings: list[CopyFinding],
 ) -> OffsetSpan:
     """Choose the backup's segments from which one partition is restored, store them in `plan`, and
     return the offset range to restore.
@@ -572,7 +575,7 @@ async def _partition(
 
     def differs(kind: FindingKind, *cures: Cure, **facts: object) -> None:
         number = topic_partition.partition
-        plan.findings.append(difference(kind, held.topic, *cures, partition=number, **facts))
+        findings.append(difference(kind, held.topic, *cures, partition=number, **facts))
 
     if (copy := held.copy) is None:
         plan.segments[topic_partition] = repository.packed(BackupSegment)
@@ -605,9 +608,7 @@ async def _partition(
         differs(FindingKind.NOT_CONTINUED, *cures, why=held.obstacle, end=end, as_with=as_with)
     elif end == held.end and held.is_partial and held.is_held_back:
         number = topic_partition.partition
-        plan.findings.append(
-            notice(FindingKind.OPEN_TRANSACTION, held.topic, partition=number, end=end)
-        )
+        findings.append(notice(FindingKind.OPEN_TRANSACTION, held.topic, partition=number, end=end))
     elif end == held.end and held.is_partial:
         differs(FindingKind.BEHIND, reason=reason)
     chosen = plan.segments[topic_partition] = repository.packed(

@@ -220,6 +220,28 @@ def test_only_a_listed_time_stops_at_a_partial_point(is_first):
     tell(time_before_partial_points, is_first)
 
 
+def test_findings_have_the_order_of_the_partitions_whichever_is_listed_first():
+    async def story(site):
+        await site.topic("large", 2)
+        await fill(site, 40, 2)
+        follower = Follower(site, "backup")
+        await follower.next_cycle()
+        await follower.process.kill()
+        process = site.process()
+        segments = process.repository.segments
+
+        async def slow_for_the_first(folder):
+            if "/0_" in folder:
+                await site.sleep(SECOND_US)
+            return await segments(folder)
+
+        process.repository.segments = slow_for_the_first
+        done = await process.restore()
+        assert [each.facts["partition"] for each in done.findings] == [0, 1]
+
+    tell(story)
+
+
 async def replaced_while_partial(site, is_recreated):
     await site.topic("large")
     time_ms = await two_incomplete_points(site)
