@@ -121,6 +121,8 @@ class RestorePlan:
     used_generations: dict[SourcePartition, int] = field(default_factory=dict)
     next_points: dict[str, RecoveryPoint] = field(default_factory=dict)
     """Maps a topic's name to `after`, or to a later point if `after` has left the topic out."""
+    last_points: dict[str, RecoveryPoint] = field(default_factory=dict)
+    """The last recovery points of deleted and left-out topics, by their keys."""
     chosen_ids: set[str] = field(default_factory=set)
     """The topics that the user has chosen by id, since their names may mean other topics."""
 
@@ -274,7 +276,7 @@ async def _bridge(repository: Repository, keys: PackedList[str], plan: RestorePl
     The earlier one alone lacks the partitions that were added.
     """
     last_points = {each.id: each.last_point for each in plan.point.deleted}
-    read: dict[str, RecoveryPoint | BackupDamaged] = {}
+    read: dict[str, RecoveryPoint | BackupDamaged] = {**plan.last_points}
     for topic_id, origin in plan.origins.items():
         if (later := plan.next_points.get(origin.topic.name)) and topic_id in later.copies:
             origin = origin._replace(after=later)
@@ -435,11 +437,14 @@ async def _named(
     for deleted in reversed(plan.point.deleted):
         if wanted in (deleted.name, deleted.id) and deleted.last_point >= keys[0]:
             last = sum(key <= deleted.last_point for key in keys) - 1
-            earlier = repository.packed(str, islice(keys, last + 1))
-            index, point, _ = await _points(
-                repository, earlier, RestoreSelection(skips_damage=skips_damage), plan.findings
-            )
-            assert point is not None
+            index, point = last, plan.last_points.get(keys[last])
+            if point is None:
+                earlier = repository.packed(str, islice(keys, last + 1))
+                index, point, _ = await _points(
+                    repository, earlier, RestoreSelection(skips_damage=skips_damage), plan.findings
+                )
+                assert point is not None
+                point = plan.last_points.setdefault(keys[index], point)
             if not deleted.is_left_out or deleted.name not in plan.point.description.left_out:
                 why = "left out" if deleted.is_left_out else "deleted"
                 when = iso(point.description.taken_ms)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest.mock import AsyncMock
+
 import pytest
 
 from metadata.input.dates import iso
@@ -101,6 +103,24 @@ def test_a_change_between_two_points_is_reported_with_both_times(words):
         assert len(done.differences) == (words in DIFFERENCES)
         other = await site.restore(time_ms=time_ms, topics={"other": "alone"})
         assert other.differences + other.plan.notices == []
+
+    tell(story)
+
+
+def test_deleted_topics_share_the_reading_of_their_last_point():
+    async def story(site):
+        for name in "tuv":
+            await site.topic(name)
+            await site.write(name, b"a")
+        await site.backup()
+        for name in "tuv":
+            await topics.delete(site.old, name)
+        await site.backup()
+        process = site.process()
+        get = process.repository.get = AsyncMock(wraps=process.repository.get)
+        await process.restore(topics=dict.fromkeys("tuv"))
+        keys = [call.args[0] for call in get.call_args_list]
+        assert keys.count(site.keys(layout.POINTS)[0]) == 1
 
     tell(story)
 
