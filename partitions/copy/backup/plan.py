@@ -331,9 +331,10 @@ async def _uncompacted(
         if origin.before and origin.topic.is_compacted
         if origin.topic.name != plan.description.registry
     }
+    points = {id(each): each for each in plan.next_points.values()}.values()
     later = {
         topic.id: point.description.taken_ms
-        for point in {id(each): each for each in plan.next_points.values()}.values()
+        for point in sorted(points, key=lambda each: each.description.taken_ms, reverse=True)
         for topic in point.description.topics
         if topic.id in compacted and not topic.is_compacted
     }

@@ -125,6 +125,24 @@ def test_deleted_topics_share_the_reading_of_their_last_point():
     tell(story)
 
 
+def test_the_nearest_later_point_without_compaction_is_named():
+    async def story(site):
+        others = [f"other{number}" for number in range(5)]
+        for name in others:
+            await site.topic(name)
+        await site.topic("t", settings=COMPACTED)
+        await site.write("t", Record(key=b"k", value=b"v"))
+        await site.backup()
+        time_ms = await moment(site)
+        await site.configure("t", {"cleanup.policy": "delete"})
+        later = [await point(site, excluded=others[count:]) for count in range(6)]
+        done = await site.restore(time_ms=time_ms)
+        (found,) = [each for each in done.findings if each.kind is FindingKind.BECAME_COMPACTED]
+        assert f"--time {found.facts['time']}" == later[0]
+
+    tell(story)
+
+
 def test_a_point_that_leaves_a_topic_out_does_not_hide_its_successor():
     async def story(site):
         await site.topic("t")
