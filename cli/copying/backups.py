@@ -28,7 +28,7 @@ from partitions.copy.backup.files import STORE, USERS
 from partitions.copy.backup.layout import RecoveryPoint
 from partitions.copy.backup.loss_warnings import offsets_of
 from partitions.copy.backup.packed import BLOCK_ITEMS, batched
-from partitions.copy.backup.plan import RestoreSelection
+from partitions.copy.backup.planned_points import RestoreSelection
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.restore import BackupRestore, RestoreOptions
 from partitions.copy.backup.target import BackupTarget
@@ -362,8 +362,7 @@ async def restore(
         snapshot = None if store.is_left_out else work.store
         writing = _write(work, BrokersStore(client, store), snapshot, dry_run=dry_run)
         faults = await running.beside(writing, running.tell_progress(work.copier.sentence))
-    plan, description = work.plan, work.written
-    is_cut = any(origin.after for origin in plan.origins.values())
+    description, is_cut = work.written, work.plan.is_cut
     advised = [each.for_cluster(cluster_options) for each in work.findings]
     findings = [difference(FindingKind.FAULT, each.topic, fault=str(each)) for each in faults]
     findings += advised
@@ -411,8 +410,8 @@ async def _write(
         if not work.is_opening:
             work.phase.begin("checking the key-value store")
             await store.check()
-        when = iso(work.plan.description.taken_ms)
-        work.plan.findings.append(notice(FindingKind.STORE_RESTORED, time=when))
+        when = iso(work.description.taken_ms)
+        work.reported.append(notice(FindingKind.STORE_RESTORED, time=when))
     if dry_run:
         await work.validate()
         return []
@@ -459,7 +458,7 @@ def _reached(work: BackupRestore, topic: SourceTopic) -> SourceTopic:
 def _restored(work: BackupRestore, topic: SourceTopic) -> Document:
     return {
         "topic": topic.name,
-        "source": work.plan.origins[topic.id].topic.name,
+        "source": work.plan.sources[topic.id].topic.name,
         "source_id": topic.id,
         "partitions": len(topic.partitions),
         "replication_factor": work.replicas[topic.name],
@@ -467,7 +466,7 @@ def _restored(work: BackupRestore, topic: SourceTopic) -> Document:
         "bytes": sum(
             each.size
             for partition, span in topic.spans()
-            for each in work.plan.segments[partition]
+            for each in work.plan.ranges[partition].segments
             if span and each.start < span.end
         ),
         "ranges": msgspec.to_builtins(topic.partitions),

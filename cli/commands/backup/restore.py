@@ -143,7 +143,7 @@ def restore(
     the output, because a finished restore cannot be repeated.
     """
     from cli.copying import backups, running
-    from partitions.copy.backup.plan import RestoreSelection
+    from partitions.copy.backup.planned_points import RestoreSelection
     from partitions.copy.backup.restore import RestoreOptions
     from partitions.copy.findings import report_lines
     from partitions.tools.security.collector import warn_of_ignored_groups

@@ -12,7 +12,7 @@ from jepsen.simulated.swarm.copying import CLOCK_ERRORS_MS, READ, Copying, Work
 from partitions.client import imports
 from partitions.copy.backup import pruning, verification
 from partitions.copy.backup.encryption import Passphrase
-from partitions.copy.backup.plan import RestoreSelection
+from partitions.copy.backup.planned_points import RestoreSelection
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.restore import BackupRestore, RestoreOptions
 from partitions.copy.backup.target import BackupTarget

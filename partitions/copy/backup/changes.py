@@ -15,7 +15,7 @@ from metadata.input.dates import iso
 from metadata.settings import TOPIC_CONFIGS
 from partitions.copy import entries
 from partitions.copy.backup.loss_warnings import offsets_of
-from partitions.copy.backup.plan import Interval, RestorePlan, RestoreSelection
+from partitions.copy.backup.plan import Interval, RestorePlan
 from partitions.copy.backup.planned_groups import to_earliest
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.stored_copies import StoredCopy
@@ -43,31 +43,34 @@ from partitions.copy.retention import KEEP_EVERYTHING, config_of
 from partitions.storage.rolling import log_config
 
 _SHARE_RESET: Final = "share.auto.offset.reset"
+_Offsets = dict[SourcePartition, CopiedOffset]
+_Topics = Mapping[str, SourceTopic]
 
 
-async def report_changes(
-    repository: Repository, plan: RestorePlan, choice: RestoreSelection, overrides: Collection[str]
-) -> None:
-    """Add a finding to the plan for each change around its time that concerns what it restores.
+async def of_plan(
+    repository: Repository, plan: RestorePlan, groups: list[CopiedGroup], overrides: Collection[str]
+) -> list[CopyFinding]:
+    """Return a finding for each change around the plan's time that concerns what it restores.
 
     `overrides` names the settings from `--config`. The caller runs `of_cluster`, which needs the
     decrypted users.
     """
-    groups = {group.name: group for group in plan.description.groups}
-    known = {group.name for group in plan.point.description.groups if group.offsets}
+    restored, findings = {group.name: group for group in groups}, []
+    known = {group.name for group in plan.points.base.description.groups if group.offsets}
     for interval in plan.intervals():
         before, after = interval.before.description, interval.after.description
         found = [
             *await _compacted_with_gaps(repository, plan, interval),
-            *of_topics(before, after, interval.topics, {*choice.topics}, overrides),
-            *of_offsets(before, after, interval.topics, groups, known),
+            *of_topics(before, after, interval.topics, plan.choice.topics, overrides),
+            *of_offsets(before, after, interval.topics, restored, known),
         ]
-        plan.findings += between(before, after, found)
-    if plan.after:
-        before, after = plan.point.description, plan.after.description
-        queues = {origin.topic.name for origin in plan.origins.values()}
-        names = {*groups, *queues} if choice.topics else None
-        plan.findings += between(before, after, of_group_settings(before, after, groups, names))
+        findings += between(before, after, found)
+    if plan.points.after:
+        before, after = plan.points.base.description, plan.points.after.description
+        queues = {source.topic.name for source in plan.sources.values()}
+        names = {*restored, *queues} if plan.choice.topics else None
+        findings += between(before, after, of_group_settings(before, after, restored, names))
+    return findings
 
 
 def between(
@@ -116,7 +119,8 @@ def of_cluster(before: ClusterDescription, after: ClusterDescription) -> Iterato
             kind = FindingKind.ENTRY_CHANGED
             if isinstance(thing, AclBinding):
                 allows = thing.permission == AclPermission.ALLOW
-                kind = FindingKind.ACL_REVOKED if allows == (key in old) else kind
+                loses_access = key in old if allows else key not in old
+                kind = FindingKind.ACL_REVOKED if loses_access else kind
             elif isinstance(thing, CopiedUser) and key in old:
                 kind = FindingKind.USER_REVOKED
             elif subject is CopySubject.QUOTA:
@@ -135,9 +139,9 @@ async def _compacted_with_gaps(
     for later in interval.after.description.topics:
         topic = interval.topics.get(later.id)
         if topic and later.is_compacted and not topic.is_compacted:
-            saved = {at: span.end for at, span in plan.origins[topic.id].topic.spans() if span}
+            saved = {at: span.end for at, span in plan.sources[topic.id].topic.spans() if span}
             for at, span in topic.spans():
-                stored = StoredCopy(repository, plan.segments[at])
+                stored = StoredCopy(repository, plan.ranges[at].segments)
                 if span and await stored.has_gaps(OffsetSpan(saved.get(at, span.start), span.end)):
                     found.append(difference(FindingKind.COMPACTED_UNSEEN, later.name))
                     break
@@ -147,7 +151,7 @@ async def _compacted_with_gaps(
 def of_topics(
     before: ClusterDescription,
     after: ClusterDescription,
-    restored: Mapping[str, SourceTopic],
+    restored: _Topics,
     chosen: Collection[str],
     overrides: Collection[str],
 ) -> Iterator[CopyFinding]:
@@ -231,14 +235,14 @@ def _paired(
         yield earlier.get(name, absent), later.get(name, absent), restored.get(name, absent)
 
 
-def _offsets_in(group: CopiedGroup, ids: Collection[str]) -> dict[SourcePartition, CopiedOffset]:
+def _offsets_in(group: CopiedGroup, ids: Collection[str]) -> _Offsets:
     return {SourcePartition(e.topic_id, e.partition): e for e in group.offsets if e.topic_id in ids}
 
 
 def of_offsets(
     before: ClusterDescription,
     after: ClusterDescription,
-    topics: Mapping[str, SourceTopic],
+    topics: _Topics,
     groups: Mapping[str, CopiedGroup],
     known: Collection[str] = (),
 ) -> Iterator[CopyFinding]:
@@ -247,42 +251,54 @@ def of_offsets(
     The `known` groups are not new, even if `before` is so old that it lacks them.
     """
     ids = topics.keys() & {topic.id for topic in after.topics}
-    filled = {at for id in ids for at, span in topics[id].spans() if span and span.start < span.end}
-    starts = {at: span.start for id in ids for at, span in topics[id].spans() if span}
+    spans = {at: span for topic_id in ids for at, span in topics[topic_id].spans() if span}
+    filled = {at: span for at, span in spans.items() if span.start < span.end}
     # A group that reads only what the earlier point could not see looks like a new one there.
     unseen = {topic.id for topic in after.topics} if before.denied else _unseen_by(before, after)
-    for old, new, group in _paired(before, after, groups):
-        given, later = _offsets_in(group, ids), _offsets_in(new, ids)
+    for old, new, restored in _paired(before, after, groups):
+        later = _offsets_in(new, ids)
         read = {at: each for at, each in later.items() if at in filled}
         if read and old.offsets and old.is_share != new.is_share:
             again = _share_reset(old.name) if new.is_share else to_earliest(old.name, read, topics)
             delete = command("group delete", old.name)
             yield difference(FindingKind.GROUP_CHANGED_TYPE, old.name, delete, again)
             continue
-        starts_early = new.is_share and group.settings.get(_SHARE_RESET) == "earliest"
-        if not starts_early and (first := read.keys() - given.keys()):
-            # Tools and short-lived consumers make new groups all day.
-            may_be_old = old.offsets or old.name in known or _offsets_in(new, unseen)
-            # For a group that does not exist, `reset-offsets` would create a consumer group.
-            is_absent = new.is_share and not group.offsets
-            cure = _share_reset(old.name) if is_absent else to_earliest(old.name, first, topics)
-            report = difference if may_be_old or new.is_share else notice
-            yield report(FindingKind.GROUP_STARTED, old.name, cure, topics=_names(first, topics))
-        if back := [
-            at
-            for at, each in read.items()
-            if at in given and max(each.offset, starts[at]) < given[at].offset
-        ]:
-            # Kafka's start offset of a queue can trail what is done, and then seems to go back.
-            certain = [at for at in back if read[at].offset + read[at].done < given[at].offset]
-            report, back = (difference, certain) if certain else (notice, back)
-            cure = to_earliest(old.name, back, topics)
-            yield report(FindingKind.GROUP_WENT_BACK, old.name, cure, topics=_names(back, topics))
+        may_be_old = bool(old.offsets or old.name in known or _offsets_in(new, unseen))
+        yield from _started(restored, new, read, topics, may_be_old=may_be_old)
+        yield from _went_back(restored, read, filled, topics)
         if not after.denied and (gone := _offsets_in(old, ids).keys() - later.keys()):
             yield notice(FindingKind.OFFSETS_DELETED, old.name, topics=_names(gone, topics))
 
 
-def _names(partitions: Iterable[SourcePartition], topics: Mapping[str, SourceTopic]) -> str:
+def _started(
+    restored: CopiedGroup, new: CopiedGroup, read: _Offsets, topics: _Topics, *, may_be_old: bool
+) -> Iterator[CopyFinding]:
+    """Report the partitions that a group has `read` by the later point, but gets no offset in."""
+    first = read.keys() - _offsets_in(restored, topics).keys()
+    starts_early = new.is_share and restored.settings.get(_SHARE_RESET) == "earliest"
+    if first and not starts_early:
+        # For a group that does not exist, `reset-offsets` would create a consumer group.
+        is_absent = new.is_share and not restored.offsets
+        cure = _share_reset(new.name) if is_absent else to_earliest(new.name, first, topics)
+        # Tools and short-lived consumers make new groups all day.
+        report = difference if may_be_old or new.is_share else notice
+        yield report(FindingKind.GROUP_STARTED, new.name, cure, topics=_names(first, topics))
+
+
+def _went_back(
+    group: CopiedGroup, read: _Offsets, spans: Mapping[SourcePartition, OffsetSpan], topics: _Topics
+) -> Iterator[CopyFinding]:
+    """Report the partitions in which a restored group would skip records that it `read` again."""
+    given = {at: each.offset for at, each in _offsets_in(group, topics).items() if at in read}
+    back = [at for at, offset in given.items() if max(read[at].offset, spans[at].start) < offset]
+    # Kafka's start offset of a queue can trail what is done, and then seems to go back.
+    certain = [at for at in back if read[at].offset + read[at].done < given[at]]
+    if named := certain or back:
+        report, cure = difference if certain else notice, to_earliest(group.name, named, topics)
+        yield report(FindingKind.GROUP_WENT_BACK, group.name, cure, topics=_names(named, topics))
+
+
+def _names(partitions: Iterable[SourcePartition], topics: _Topics) -> str:
     return ", ".join(sorted({topics[at.topic_id].name for at in partitions}))
 
 

@@ -9,7 +9,7 @@ from typing import Final
 from metadata.settings import TopicConfig
 from partitions.copy.backup import layout
 from partitions.copy.backup.layout import BackupSegment
-from partitions.copy.backup.plan import RestorePlan, RestoreSelection
+from partitions.copy.backup.plan import RestorePlan
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.source import read_segment
 from partitions.copy.model import CopyChunk, OffsetSpan, SourceTopic
@@ -24,12 +24,7 @@ to restore any topic that has reached its `retention.bytes`."""
 
 
 async def deletes_at_once(
-    repository: Repository,
-    plan: RestorePlan,
-    choice: RestoreSelection,
-    topic: SourceTopic,
-    config: TopicConfig,
-    key: str,
+    repository: Repository, plan: RestorePlan, topic: SourceTopic, config: TopicConfig, key: str
 ) -> bool:
     """Return whether the retention limit `key` would delete a log segment of a restored topic.
     With `--all-records`, which asks for expired records, one of those is enough.
@@ -38,14 +33,16 @@ async def deletes_at_once(
     the mistaken retention that the restore is to undo.
     """
     limits, now_ms = log_config(config), repository.network.wall_ms()
-    logs = [(repository, config, plan.segments[at], span) for at, span in topic.spans() if span]
+    ranges = [plan.ranges[at] for at, _ in topic.spans()]
+    logs = [(repository, config, each.segments, each.span) for each in ranges]
     if key == "retention.bytes":
         works = [partial(_is_too_large, *each) for each in logs]
         return limits.retention_bytes >= 0 and any(await repository.each(works))
-    times = (time_ms for e in plan.of_topic(topic) for time_ms in (e.oldest_ms, e.latest_ms))
+    times = (ms for own in ranges for e in own.segments for ms in (e.oldest_ms, e.latest_ms))
     if not any(time_ms >= 0 and is_expired(limits, time_ms, now_ms) for time_ms in times):
         return False
-    return choice.all_records or any(await repository.each(partial(_expires, *e) for e in logs))
+    works = [partial(_expires, *each) for each in logs]
+    return plan.choice.all_records or any(await repository.each(works))
 
 
 async def _expires(

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import partial
 from itertools import pairwise
 from typing import Final
+from weakref import WeakValueDictionary
+
+from msgspec.structs import asdict
 
 from partitions.copy.backup import layout
 from partitions.copy.backup.decisions import DecisionLog
@@ -102,11 +106,51 @@ async def last_intact(
     return -1, None
 
 
+class NumberedPoint(RecoveryPoint, frozen=True, kw_only=True, weakref=True):
+    """A recovery point with the index of its key, which identifies it."""
+
+    index: int
+
+
+class RecoveryPoints:
+    """The recovery points with these keys. Points are large, so one is only remembered for as long
+    as something else refers to it."""
+
+    def __init__(self, repository: Repository, keys: PackedList[str]) -> None:
+        self.repository = repository
+        self.keys = keys
+        self.damage: dict[int, str] = {}
+        """What is wrong with each point that could not be read, by its index."""
+        self._in_use: WeakValueDictionary[int, NumberedPoint] = WeakValueDictionary()
+
+    async def read(self, index: int) -> NumberedPoint | None:
+        """Return the point with this index, or None if it is missing or damaged."""
+        if (point := self._in_use.get(index)) is None and index not in self.damage:
+            found = await point_or_damage(self.repository, self.keys[index])
+            if isinstance(found, BackupDamaged):
+                self.damage[index] = str(found)
+            else:
+                point = self._in_use[index] = NumberedPoint(**asdict(found), index=index)
+        return point
+
+    async def with_key(self, key: str) -> NumberedPoint | None:
+        """Return the point with this key, or None if it is pruned, missing or damaged."""
+        index = bisect_left(self.keys, key)
+        is_listed = index < len(self.keys) and self.keys[index] == key
+        return await self.read(index) if is_listed else None
+
+    async def first_intact(self, indexes: range) -> tuple[NumberedPoint | None, list[str]]:
+        """Return the first of these points that can be read, and the damage of those before it."""
+        damage: list[str] = []
+        for index in indexes:
+            if point := await self.read(index):
+                return point, damage
+            damage.append(self.damage[index])
+        return None, damage
+
+
 async def sample(
-    repository: Repository,
-    keys: PackedList[str],
-    positions: Collection[int],
-    visit: Callable[[int, RecoveryPoint], object],
+    backup: RecoveryPoints, positions: Collection[int], visit: Callable[[NumberedPoint], object]
 ) -> None:
     """Visit the recovery points with the indexes `positions`, and earlier ones, in any order.
 
@@ -116,33 +160,31 @@ async def sample(
     seen: dict[int, object] = {}
 
     async def read(index: int) -> None:
-        point = await point_or_damage(repository, keys[index])
-        seen[index] = visit(index, point) if isinstance(point, RecoveryPoint) else None
+        point = await backup.read(index)
+        seen[index] = visit(point) if point else None
 
     last = max(positions, default=0)
     wanted = {*range(0, last, last // SAMPLES + 1), *positions}
     while wanted:
-        await repository.each(partial(read, index) for index in wanted)
+        await backup.repository.each(partial(read, index) for index in wanted)
         changes = [(low, high) for low, high in pairwise(sorted(seen)) if seen[low] != seen[high]]
         wanted = {(low + high) // 2 for low, high in changes} - seen.keys()
 
 
-async def last_uncompacted(
-    repository: Repository, keys: PackedList[str], positions: Mapping[str, int]
-) -> dict[str, int]:
+async def last_uncompacted(backup: RecoveryPoints, positions: Mapping[str, int]) -> dict[str, int]:
     """Return the time of the last recovery point in which each topic was not compacted, if any.
 
     `positions` maps the topics' ids to the index of the last point to consider.
     """
     last: dict[str, int] = {}
 
-    def visit(index: int, point: RecoveryPoint) -> dict[str, bool]:
+    def visit(point: NumberedPoint) -> dict[str, bool]:
         topics = point.description.topics
         state = {t.id: not t.is_compacted for t in topics if t.id in positions}
         for topic_id, is_uncompacted in state.items():
-            if is_uncompacted and last.get(topic_id, -1) < index <= positions[topic_id]:
-                last[topic_id] = index
+            if is_uncompacted and last.get(topic_id, -1) < point.index <= positions[topic_id]:
+                last[topic_id] = point.index
         return state
 
-    await sample(repository, keys, positions.values(), visit)
-    return {topic_id: layout.time_of(keys[index]) for topic_id, index in last.items()}
+    await sample(backup, positions.values(), visit)
+    return {topic_id: layout.time_of(backup.keys[index]) for topic_id, index in last.items()}

@@ -11,10 +11,9 @@ from dataclasses import dataclass, replace
 from math import inf
 from typing import Final
 
-from partitions.copy.backup import history, layout
+from partitions.copy.backup import layout
+from partitions.copy.backup.history import RecoveryPoints
 from partitions.copy.backup.layout import PartitionCopy, RecoveryPoint
-from partitions.copy.backup.packed import PackedList
-from partitions.copy.backup.repository import Repository
 from partitions.copy.model import CopyFault, CopyFaultKind, OffsetSpan, SourcePartition
 
 MISSES_MAX: Final = 16
@@ -132,30 +131,30 @@ def holdings_in(point: RecoveryPoint, index: int) -> Holdings:
 
 
 async def extend_to_time(
-    repository: Repository, keys: PackedList[str], index: int, held: Holdings, time_ms: int | None
+    backup: RecoveryPoints, index: int, held: Holdings, time_ms: int | None
 ) -> None:
-    """Extend `held`, which is of the recovery point `keys[index]`, by all that the other points
+    """Extend `held`, which is of the recovery point at `index`, by all that the other points
     have for `time_ms`. None means the newest state."""
-    await extend_from_earlier(repository, keys, index, held)
-    await _extend_from_later(repository, keys, index + 1, held, time_ms)
+    await extend_from_earlier(backup, index, held)
+    await _extend_from_later(backup, index + 1, held, time_ms)
     for _ in range(MISSES_MAX):
         held = {at: own.successor for at, own in held.items() if own.successor}
         by_first_point: dict[int, Holdings] = {}
         for at, own in held.items():
             by_first_point.setdefault(own.supplier, {})[at] = own
         for first, some in by_first_point.items():
-            await _extend_from_later(repository, keys, first, some, time_ms)
+            await _extend_from_later(backup, first, some, time_ms)
 
 
 async def _extend_from_later(
-    repository: Repository, keys: PackedList[str], first: int, held: Holdings, time_ms: int | None
+    backup: RecoveryPoints, first: int, held: Holdings, time_ms: int | None
 ) -> None:
     waiting = dict(held)
-    for later in range(first, len(keys)):
+    for later in range(first, len(backup.keys)):
         if not waiting:
             break
-        is_after = time_ms is not None and layout.time_of(keys[later]) > time_ms
-        for at, own, other in await _paired(repository, keys, later, waiting):
+        is_after = time_ms is not None and layout.time_of(backup.keys[later]) > time_ms
+        for at, own, other in await _paired(backup, later, waiting):
             if time_ms is None:
                 own.start = max(own.start, other.start)
                 own.end = max(own.end, own.start)
@@ -175,10 +174,8 @@ async def _extend_from_later(
                 del waiting[at]
 
 
-async def extend_from_earlier(
-    repository: Repository, keys: PackedList[str], index: int, held: Holdings
-) -> None:
-    """Extend the partial entries of `held` by what the points before `keys[index]` have."""
+async def extend_from_earlier(backup: RecoveryPoints, index: int, held: Holdings) -> None:
+    """Extend the partial entries of `held` by what the points before `index` have."""
     # Without a copy or an answer from its leader, it is unknown where a partition begins.
     waiting = {
         at: own for at, own in held.items() if own.is_partial and (own.copy or own.source_end_min)
@@ -186,7 +183,7 @@ async def extend_from_earlier(
     for earlier in range(index - 1, -1, -1):
         if not waiting:
             break
-        for at, own, other in await _paired(repository, keys, earlier, waiting):
+        for at, own, other in await _paired(backup, earlier, waiting):
             if other.copy and other.end > own.end:
                 own.extend(other)
                 own.start = min(own.end, max(own.start, other.start))
@@ -198,12 +195,11 @@ async def extend_from_earlier(
 
 
 async def _paired(
-    repository: Repository, keys: PackedList[str], index: int, waiting: Holdings
+    backup: RecoveryPoints, index: int, waiting: Holdings
 ) -> list[tuple[SourcePartition, Holding, Holding]]:
     """Pair the entries of `waiting` with a recovery point's entries for the same copies. Copies
     that too many points have lacked are removed from `waiting`."""
-    point = await history.point_or_damage(repository, keys[index])
-    if not isinstance(point, RecoveryPoint):
+    if (point := await backup.read(index)) is None:
         return []  # If no other point has its records, the holding stays partial.
     others, left_out, pairs = holdings_in(point, index), {*point.description.left_out}, []
     for at, own in list(waiting.items()):

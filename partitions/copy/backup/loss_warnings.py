@@ -12,9 +12,8 @@ from collections.abc import Iterator
 
 from metadata.input.dates import iso
 from partitions.copy.backup import history, layout, points
+from partitions.copy.backup.history import NumberedPoint, RecoveryPoints
 from partitions.copy.backup.layout import RecoveryPoint, Setback
-from partitions.copy.backup.packed import PackedList
-from partitions.copy.backup.repository import Repository
 from partitions.copy.comparison import is_purge
 from partitions.copy.findings import CopyFinding, FindingKind, difference, notice
 from partitions.copy.model import CopiedOffset, SourceTopic
@@ -28,32 +27,18 @@ def offsets_of(topic: SourceTopic) -> int:
 
 class Accidents:
     """Finds signs that topics or records were lost before a backup's recovery point was taken, by
-    looking at earlier points.
+    looking at earlier points. `point` is the one to restore."""
 
-    `keys` are the object keys of the backup's recovery points, and `keys[index]` is the one to
-    restore.
-    """
-
-    def __init__(
-        self, repository: Repository, keys: PackedList[str], index: int, point: RecoveryPoint
-    ) -> None:
-        self._repository = repository
+    def __init__(self, backup: RecoveryPoints, point: NumberedPoint) -> None:
+        self._backup = backup
         self._point = point
-        self._keys = keys
-        self._oldest_key = keys[0]
-        self._previous_key = keys[index - 1] if index else ""
-        self._deleted = [each for each in point.deleted if each.last_point >= keys[0]]
-        self._last_read: dict[str, RecoveryPoint | None] = {}
+        self._deleted = [each for each in point.deleted if each.last_point >= backup.keys[0]]
+        self._last_read: RecoveryPoint | None = None
+        """Keeps the point in memory, since the next topic is likely to need it too."""
 
     async def _earlier(self, key: str) -> RecoveryPoint | None:
-        if key not in self._last_read:
-            found = (
-                await history.point_or_damage(self._repository, key)
-                if key >= self._oldest_key
-                else None
-            )
-            self._last_read = {key: found if isinstance(found, RecoveryPoint) else None}
-        return self._last_read[key]
+        self._last_read = await self._backup.with_key(key)
+        return self._last_read
 
     async def of_cluster(self) -> list[CopyFinding]:
         """Return warnings about topics that earlier recovery points contain, but the point to
@@ -97,8 +82,9 @@ class Accidents:
             if gone.name in by_name and (before := await self._earlier(gone.last_point)):
                 found += _made_anew(by_name[gone.name], gone.id, before)
         setbacks = point.setbacks
-        if point.version == 1 and (before := await self._earlier(self._previous_key)):
-            setbacks = points.setbacks(before, self._previous_key, point)
+        previous_key = self._backup.keys[point.index - 1] if point.index else ""
+        if point.version == 1 and (before := await self._earlier(previous_key)):
+            setbacks = points.setbacks(before, previous_key, point)
         for setback in sorted(setbacks, key=lambda each: each.last_point):
             if setback.topic_id in by_id and (setback.is_truncation or not all_records):
                 found += await self._of_setback(by_id[setback.topic_id], setback)
@@ -130,7 +116,8 @@ class Accidents:
         for old, partition, copy, span in before.partitions():
             if not (new := now.get(partition)) or not span.start < span.end <= new.start:
                 continue
-            segments = await self._repository.segments(layout.folder_of(partition, copy.generation))
+            folder = layout.folder_of(partition, copy.generation)
+            segments = await self._backup.repository.segments(folder)
             latest_ms = max((e.latest_ms for e in segments if e.start < span.end), default=-1)
             times = (e.oldest_ms for e in segments if e.end > span.start and e.size)
             written = written or await self._as_of(old, next(times, latest_ms), before)
@@ -144,10 +131,10 @@ class Accidents:
 
     async def _as_of(self, topic: SourceTopic, time_ms: int, point: RecoveryPoint) -> SourceTopic:
         """Return a topic of `point` as it was at an earlier time, or else in its first point."""
-        at = low = max(0, history.index_at(self._keys, time_ms))
-        high = history.index_at(self._keys, point.description.taken_ms)
+        at = low = max(0, history.index_at(self._backup.keys, time_ms))
+        high = history.index_at(self._backup.keys, point.description.taken_ms)
         while low < high:
-            earlier = await self._earlier(self._keys[at])
+            earlier = await self._earlier(self._backup.keys[at])
             listed = earlier.description.topics if earlier else []
             if found := [each for each in listed if each.id == topic.id]:
                 topic, high = found[0], at

@@ -11,12 +11,11 @@ from typing import NamedTuple
 
 from metadata.input.dates import iso
 from partitions.copy.backup import history, layout
-from partitions.copy.backup.layout import RecoveryPoint
-from partitions.copy.backup.packed import PackedList
+from partitions.copy.backup.history import NumberedPoint, RecoveryPoints
 from partitions.copy.backup.plan import RestorePlan
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.stored_copies import StoredCopy
-from partitions.copy.findings import FindingKind, difference, notice
+from partitions.copy.findings import CopyFinding, FindingKind, difference, notice
 from partitions.copy.model import OffsetSpan, SourcePartition, SourceTopic
 from partitions.copy.retention import KEEP_OPTIONS
 
@@ -29,55 +28,54 @@ class _OlderCopy(NamedTuple):
     was_uncompacted: bool
 
 
-async def report_older_copies(
-    repository: Repository, keys: PackedList[str], plan: RestorePlan
-) -> None:
-    """Add a finding to the plan for each topic of which an older copy has more records."""
-    topics = [
-        topic
-        for topic in plan.description.topics
-        if topic.name != plan.description.registry and _has_other_copies(plan, topic)
-    ]
-    older = await _older_copies(repository, keys, plan, {topic.id for topic in topics})
+async def of_plan(backup: RecoveryPoints, plan: RestorePlan) -> list[CopyFinding]:
+    """Return a finding for each topic of which an older copy has more records."""
+    registry, findings = plan.points.base.description.registry, []
+    topics = [t for t in plan.topics.values() if t.name != registry and _has_other_copies(plan, t)]
+    older = await _older_copies(backup, plan, {topic.id for topic in topics})
     for topic in topics:
-        found = await repository.each(
-            partial(_with_more, repository, plan, at, span, older[at])
-            for at, span in topic.spans()
-            if span and at in older
+        found = await backup.repository.each(
+            partial(_with_more, backup.repository, plan, at, older[at])
+            for at, _ in topic.spans()
+            if at in older
         )
-        name = plan.origins[topic.id].topic.name
+        name = plan.sources[topic.id].topic.name
         for time_ms, was_uncompacted in sorted({each for own in found for each in own}):
             cure = plan.options_for(topic.id, "--time", iso(time_ms), "--all-records")
             if was_uncompacted:
                 copy = "its copy from before it was compacted"
-                plan.findings.append(difference(FindingKind.OLDER_COPY, name, cure, copy=copy))
+                findings.append(difference(FindingKind.OLDER_COPY, name, cure, copy=copy))
             else:
                 # `--all-records` only turns compaction off if a point has the topic without it.
                 cure += KEEP_OPTIONS
-                plan.findings.append(
-                    notice(FindingKind.OLDER_COPY, name, cure, copy="an older copy")
-                )
+                findings.append(notice(FindingKind.OLDER_COPY, name, cure, copy="an older copy"))
+    return findings
+
+
+def _restored_generation(plan: RestorePlan, partition: SourcePartition) -> int | None:
+    held = plan.records.holdings.get(partition)
+    return held.copy.generation if held and held.copy else None
 
 
 def _has_other_copies(plan: RestorePlan, topic: SourceTopic) -> bool:
-    used = {f"{at.partition}_{plan.used_generations.get(at)}" for at, _ in topic.spans()}
-    return not used.issuperset(plan.generations[topic.id])
+    used = {f"{at.partition}_{_restored_generation(plan, at)}" for at, _ in topic.spans()}
+    return not used.issuperset(plan.folders[topic.id])
 
 
 async def _older_copies(
-    repository: Repository, keys: PackedList[str], plan: RestorePlan, ids: set[str]
+    backup: RecoveryPoints, plan: RestorePlan, ids: set[str]
 ) -> dict[SourcePartition, dict[int, _OlderCopy]]:
     """Find the copies that earlier recovery points use and the plan does not, by generation."""
     found: dict[SourcePartition, dict[int, _OlderCopy]] = {}
 
-    def visit(index: int, point: RecoveryPoint) -> int:
+    def visit(point: NumberedPoint) -> int:
         state = []
         for topic, at, copy, span in point.partitions():
-            if topic.id not in ids or index > plan.origins[topic.id].position:
+            if topic.id not in ids or point.index > plan.sources[topic.id].position:
                 continue
             is_uncompacted = not topic.is_compacted
             state.append((at, copy.generation, is_uncompacted))
-            if copy.generation != plan.used_generations.get(at):
+            if copy.generation != _restored_generation(plan, at):
                 seen = _OlderCopy(
                     copy.generation, point.description.taken_ms, span.end, is_uncompacted
                 )
@@ -87,29 +85,25 @@ async def _older_copies(
                 )
         return hash(tuple(state))
 
-    positions = {plan.origins[topic_id].position for topic_id in ids} - {-1}
-    await history.sample(repository, keys, positions, visit)
+    positions = {plan.sources[topic_id].position for topic_id in ids} - {-1}
+    await history.sample(backup, positions, visit)
     return found
 
 
 async def _with_more(
-    repository: Repository,
-    plan: RestorePlan,
-    partition: SourcePartition,
-    restored: OffsetSpan,
-    copies: dict[int, _OlderCopy],
+    repository: Repository, plan: RestorePlan, at: SourcePartition, copies: dict[int, _OlderCopy]
 ) -> list[tuple[int, bool]]:
     """Return the times of older copies with more records, and whether they precede compaction.
 
     The newest copy of each kind is enough, because its restore names the next one.
     """
-    planned = StoredCopy(repository, plan.segments[partition])
-    topic = plan.origins[partition.topic_id].topic
+    planned = StoredCopy(repository, plan.ranges[at].segments)
+    topic = plan.sources[at.topic_id].topic
     newest: dict[bool, int] = {}
     for copy in sorted(copies.values(), reverse=True):
         if newest and not copy.was_uncompacted:
             continue
-        folder = layout.folder_of(partition, copy.generation)
+        folder = layout.folder_of(at, copy.generation)
         was_compacted = topic.is_compacted or not copy.was_uncompacted
         segments = await repository.segments(folder)
         stored = StoredCopy(repository, segments, was_compacted=was_compacted)
@@ -117,8 +111,8 @@ async def _with_more(
         is_contradicted = await stored.contradicts(planned, span)
         if is_contradicted or await stored.has_more_than(planned, span):
             # In one log, only compaction removes records, even if no point shows that setting.
-            is_same_log = not is_contradicted and copy.end <= restored.end
-            is_compacted = is_same_log or partition.topic_id in plan.uncompacted_ms
+            is_same_log = not is_contradicted and copy.end <= plan.ranges[at].span.end
+            is_compacted = is_same_log or plan.became_compacted(at.topic_id)
             precedes_compaction = copy.was_uncompacted and is_compacted
             newest.setdefault(precedes_compaction, copy.time_ms)
             if precedes_compaction:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 
 from msgspec.structs import replace
 
 from partitions.copy.backup.layout import RecoveryPoint
-from partitions.copy.backup.plan import RestorePlan, RestoreSelection
-from partitions.copy.findings import Cure, FindingKind, command, difference, notice
+from partitions.copy.backup.plan import RestorePlan
+from partitions.copy.findings import CopyFinding, Cure, FindingKind, command, difference, notice
 from partitions.copy.model import (
     CopiedGroup,
     CopiedOffset,
@@ -20,42 +20,48 @@ from partitions.copy.model import (
 from partitions.internal_topics import CONSUMER_OFFSETS
 
 
-def plan_groups(plan: RestorePlan, choice: RestoreSelection) -> list[CopiedGroup]:
-    """Return the consumer and share groups to restore. Their offsets in each topic come from the
-    recovery point from which that topic is restored.
+def plan_groups(plan: RestorePlan) -> tuple[list[CopiedGroup], list[CopyFinding]]:
+    """Return the consumer and share groups to restore, and the findings about their offsets.
 
     If the user restores only some topics, a group is included if it has offsets in one of them, or
     has the same name as one, as the share group of a work queue does.
     """
-    topics = plan.description.topics
-    by_id = {topic.id: topic for topic in topics}
-    owned: dict[int, tuple[RecoveryPoint, set[str]]] = {id(plan.point): (plan.point, set())}
-    for topic_id, origin in plan.origins.items():
-        point = origin.before or plan.point
-        owned.setdefault(id(point), (point, set()))[1].add(topic_id)
+    base = plan.points.base
+    supplied: dict[int, tuple[RecoveryPoint, set[str]]] = {base.index: (base, set())}
+    for topic_id, source in plan.sources.items():
+        _, ids = supplied.setdefault(source.offsets_from.index, (source.offsets_from, set()))
+        ids.add(topic_id)
     found: dict[str, CopiedGroup] = {}
-    for point, ids in owned.values():
-        if choice.topics or point is not plan.point:  # Otherwise the plan names all omissions.
+    findings: list[CopyFinding] = []
+    for index, (point, ids) in supplied.items():
+        is_whole = index == base.index and not plan.choice.topics
+        if not is_whole:  # Otherwise all omissions of the point are named.
             lacking = [str(fault) for fault in point.faults if fault.topic == CONSUMER_OFFSETS]
-            plan.findings += [difference(FindingKind.NOT_SAVED, what=text) for text in lacking]
-        names = {plan.origins[topic_id].topic.name for topic_id in ids}
+            findings += [difference(FindingKind.NOT_SAVED, what=text) for text in lacking]
+        names = {plan.sources[topic_id].topic.name for topic_id in ids}
         for group in point.description.groups:
             own = [each for each in group.offsets if each.topic_id in ids]
             if group.is_share:
-                for topic_id in sorted({each.topic_id for each in own}):
-                    # The target cannot tell that these partitions were added after the point, so
-                    # without offsets the group would skip their records.
-                    count = len(plan.origins[topic_id].topic.partitions)
-                    for at, span in islice(by_id[topic_id].spans(), count, None):
-                        own.append(CopiedOffset(topic_id, at.partition, span.start if span else 0))
-            if own or group.name in names or (not choice.topics and point is plan.point):
+                own += _in_added_partitions(plan, {each.topic_id for each in own})
+            if own or group.name in names or is_whole:
+                kept, about = _within(plan, group, own)
+                findings += about
                 known = found.get(group.name)
-                offsets = [*(known.offsets if known else ()), *_within(plan, group, own, by_id)]
+                offsets = [*known.offsets, *kept] if known else kept
                 is_share = group.is_share if own or not known else known.is_share
                 found[group.name] = replace(known or group, is_share=is_share, offsets=offsets)
     for interval in plan.intervals():
         _add_first_offsets(found, *interval)
-    return list(found.values())
+    return list(found.values()), findings
+
+
+def _in_added_partitions(plan: RestorePlan, ids: Iterable[str]) -> Iterator[CopiedOffset]:
+    """Yield a share group's offsets for the partitions that were added after its point. The target
+    cannot tell that they were, so without offsets the group would skip their records."""
+    for topic_id in sorted(ids):
+        count = len(plan.sources[topic_id].topic.partitions)
+        for at, span in islice(plan.topics[topic_id].spans(), count, None):
+            yield CopiedOffset(*at, span.start if span else 0)
 
 
 def to_earliest(
@@ -113,21 +119,18 @@ def _partitions_of(group: CopiedGroup) -> set[SourcePartition]:
 
 
 def _within(
-    plan: RestorePlan,
-    group: CopiedGroup,
-    offsets: Iterable[CopiedOffset],
-    topics: Mapping[str, SourceTopic],
-) -> list[CopiedOffset]:
-    """Return a group's offsets, each lowered to the restored end of its partition, and add findings
-    to the plan."""
-    kept, too_new, name, found = [], [], group.name, plan.findings
+    plan: RestorePlan, group: CopiedGroup, offsets: Iterable[CopiedOffset]
+) -> tuple[list[CopiedOffset], list[CopyFinding]]:
+    """Return a group's offsets, each lowered to the restored end of its partition, and findings."""
+    name, topics = group.name, plan.topics
+    kept, too_new, found = [], [], []
     for each in offsets:
         topic = topics[each.topic_id]
         span = topic.partitions[each.partition] if each.partition < len(topic.partitions) else None
         if span is None:
             continue
         where = f"{topic.name}-{each.partition}"
-        if plan.origins[topic.id].before is None:
+        if plan.sources[topic.id].is_new:
             if span.start < min(each.offset, span.end):
                 too_new.append(SourcePartition(topic.id, each.partition))
         elif each.offset > span.end:
@@ -145,4 +148,4 @@ def _within(
         kept.append(replace(each, offset=min(each.offset, span.end)))
     if too_new:
         found.append(notice(FindingKind.GROUP_TOO_NEW, name, to_earliest(name, too_new, topics)))
-    return kept
+    return kept, found

@@ -242,17 +242,17 @@ class _Prune:
 
     async def _with_suppliers(self, keys: PackedList[str], index: int) -> int:
         """Return `index`, or a lower one if a restore of a kept point reads an earlier point."""
+        backup = history.RecoveryPoints(self._repository, keys)
         lowest, checked = index, len(keys)
         while 0 < lowest < checked:
             # Later points need no more from before it than a partition's oldest kept point does.
             held: Holdings = {}
             for at in range(lowest, len(keys))[:MISSES_MAX]:
-                point = await history.point_or_damage(self._repository, keys[at])
-                if isinstance(point, RecoveryPoint):
+                if point := await backup.read(at):
                     held = holdings_in(point, at) | held
                     if not point.description.left_out:
                         break
-            await extend_from_earlier(self._repository, keys, lowest, held)
+            await extend_from_earlier(backup, lowest, held)
             checked, lowest = lowest, min([lowest, *[own.supplier for own in held.values()]])
         if lowest < index:
             self._notices.append(

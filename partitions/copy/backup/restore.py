@@ -22,13 +22,15 @@ from partitions.copy.backup import changes, clients, layout, older_copies, own_c
 from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.expiry import deletes_at_once
 from partitions.copy.backup.files import STORE, USERS
-from partitions.copy.backup.history import index_at, point_keys
+from partitions.copy.backup.history import RecoveryPoints, index_at, point_keys
 from partitions.copy.backup.layout import RecoveryPoint
 from partitions.copy.backup.packed import PackedList
-from partitions.copy.backup.plan import RestorePlan, RestoreSelection, make_plan
+from partitions.copy.backup.plan import RestorePlan, make_plan
+from partitions.copy.backup.planned_findings import findings_of
 from partitions.copy.backup.planned_groups import plan_groups
+from partitions.copy.backup.planned_points import RestoreSelection
 from partitions.copy.backup.repository import Repository
-from partitions.copy.backup.saved_schemas import SavedSchemas
+from partitions.copy.backup.saved_schemas import SavedSchemas, added_later
 from partitions.copy.backup.source import BackupSource
 from partitions.copy.cluster import copy_states, delay_topics, registry_topic, schemas, settings
 from partitions.copy.cluster.describing import Entries
@@ -100,6 +102,8 @@ class BackupRestore:
     """
 
     plan: RestorePlan
+    description: ClusterDescription
+    """What is to be written: the plan's topics, as fitted to the target, and all else."""
     target: ClusterTarget
     copier: Copier
     _saved: SavedSchemas
@@ -125,6 +129,8 @@ class BackupRestore:
         self.is_opening = False
         """True if an earlier attempt at this restore has written all data, and was interrupted in
         its last step, which opens the topics to producers."""
+        self.reported: list[CopyFinding] = []
+        """The findings so far, except those of `target`."""
         self.phase = Phase()
         self._repository = repository
         self._client = client
@@ -139,7 +145,7 @@ class BackupRestore:
     @property
     def findings(self) -> list[CopyFinding]:
         """Return all that the user should know about the restore so far, each thing once."""
-        found = (*self.plan.findings, *self.target.differences.values())
+        found = (*self.reported, *self.target.differences.values())
         return list({str(each): each for each in found}.values())
 
     @property
@@ -148,12 +154,17 @@ class BackupRestore:
         return [str(each) for each in self.findings if each.is_difference]
 
     @property
+    def notices(self) -> list[str]:
+        """Return the sentences of the findings that are no differences."""
+        return [str(each) for each in self.findings if not each.is_difference]
+
+    @property
     def written(self) -> ClusterDescription:
         """Return the plan without the groups, users, quotas and ACLs that the cluster has refused,
         or of which it has kept its own."""
         kinds = FindingKind.REFUSED, FindingKind.VALUE_KEPT
         unwritten = {each.subject for each in self.findings if each.kind in kinds}
-        planned = self.plan.description
+        planned = self.description
         names = {topic.id: topic.name for topic in planned.topics}
 
         def things(subject: CopySubject, found: Mapping[str, entries.ClusterEntry[T]]) -> list[T]:
@@ -187,30 +198,30 @@ class BackupRestore:
         self.phase.begin("reading the backup")
         await self._make_plan(self._begun_with(await point_keys(self._repository), present))
         plan, choice = self.plan, self._choice
-        self._saved = SavedSchemas(self._repository, plan, choice)
-        if registry := await self._saved.registry_of(plan.point):
-            plan.description = replace(plan.description, registry=registry.name)
-        name = await registry_topic.name_in_target(self._client, plan.description.registry)
+        self._saved = SavedSchemas(self._repository, plan)
+        if registry := await self._saved.registry_of(plan.points.base):
+            self.description = replace(self.description, registry=registry.name)
+        name = await registry_topic.name_in_target(self._client, self.description.registry)
         self._registry_name = name
         defaults, brokers = await self.target.defaults()
-        self.phase.begin("checking the retention of topics", len(plan.description.topics))
+        self.phase.begin("checking the retention of topics", len(self.description.topics))
         topics = []
-        for topic in plan.description.topics:
+        for topic in self.description.topics:
             topics.append(await self._with_settings(topic, defaults))
             self.phase.advance()
         topics = self._with_delay_topics(topics)
         # The registry's topic is copied like any other only if it is restored whole, under its own
         # name, and nothing is in its way. Otherwise its schemas are merged into the cluster's
         # registry.
-        own = next((topic for topic in topics if topic.name == plan.description.registry), None)
+        own = next((topic for topic in topics if topic.name == self.description.registry), None)
         is_taken = own and (own.name != name or (name in present and self._obstacle(own, present)))
         merges = own is None or bool(is_taken) or choice.time_ms is not None
         if merges:
             topics = [topic for topic in topics if topic is not own]
-        plan.description = replace(plan.description, topics=topics, registry=name)
+        self.description = replace(self.description, topics=topics, registry=name)
         self._closed = self._not_opened(topics, present)
         self._check_names(self._closed, present)
-        self.phase.begin(f"looking for members of {len(plan.description.groups):,} groups")
+        self.phase.begin(f"looking for members of {len(self.description.groups):,} groups")
         await self._look_at_clients(present)
         if merges and not self.is_opening:
             self.phase.begin("reading the schemas")
@@ -222,8 +233,8 @@ class BackupRestore:
         await self._try_topics(present, defaults, brokers)
         source = BackupSource(
             self._repository,
-            replace(plan.description, topics=self._closed),
-            plan.segments,
+            replace(self.description, topics=self._closed),
+            {at: each.segments for at, each in plan.ranges.items()},
             on_damage=self._damaged if choice.skips_damage else None,
         )
         rate = self._options.bytes_per_second
@@ -238,7 +249,7 @@ class BackupRestore:
     async def validate(self) -> None:
         """For a dry run, in place of `copy`: add findings about the settings, users, quotas and
         ACLs that the cluster would refuse or keep."""
-        planned = self.plan.description
+        planned = self.description
         # `copy` adds these first, so the restoring user's existing password is no difference.
         others = [each for each in planned.users if each not in self._further_credentials]
         await self.target.validate(replace(planned, users=others))
@@ -290,9 +301,7 @@ class BackupRestore:
         topics = [replace(topic, delay_states=[]) for topic in self._closed]
         for attempt in range(COMPARISONS_MAX):
             await self._client.network.sleep(attempt / 4)
-            self.comparison = await self.target.compare(
-                replace(self.plan.description, topics=topics)
-            )
+            self.comparison = await self.target.compare(replace(self.description, topics=topics))
             if not self.comparison.differences:
                 return
         for finding in self.comparison.findings:
@@ -312,7 +321,7 @@ class BackupRestore:
         """
         names = [topic.name for topic in self._closed]
         if names:
-            copy_state = self.target.copy_state(self.plan.description, self._closed[-1])
+            copy_state = self.target.copy_state(self.description, self._closed[-1])
             text = copy_states.encode(copy_state._replace(opening=self._checksum_of_names()))
             marker = {names[-1]: {imports.SOURCE: text}}
             await configs.alter(self._client, configs.ConfigOwnerType.TOPIC, marker)
@@ -325,12 +334,14 @@ class BackupRestore:
 
     async def _make_plan(self, keys: PackedList[str]) -> None:
         choice, options = self._choice, self._options
-        self.plan = await make_plan(self._repository, keys, choice)
-        groups = plan_groups(self.plan, choice)
-        self.plan.description = replace(self.plan.description, groups=groups)
-        await changes.report_changes(self._repository, self.plan, choice, options.settings)
+        backup = RecoveryPoints(self._repository, keys)
+        plan = self.plan = await make_plan(backup, choice)
+        groups, about_groups = plan_groups(plan)
+        self.description = plan.description_with(groups)
+        self.reported += await findings_of(backup, plan) + about_groups
+        self.reported += await changes.of_plan(self._repository, plan, groups, options.settings)
         if choice.all_records:
-            await older_copies.report_older_copies(self._repository, keys, self.plan)
+            self.reported += await older_copies.of_plan(backup, plan)
         point_ms = layout.time_of(keys[-1])
         self.target = ClusterTarget(
             self._client,
@@ -362,7 +373,7 @@ class BackupRestore:
         return keys
 
     def _checksum_of_names(self) -> str:
-        names = {topic.name for topic in self.plan.description.topics} - {self._registry_name}
+        names = {topic.name for topic in self.description.topics} - {self._registry_name}
         return layout.checksum(" ".join(sorted(names)).encode())
 
     def _not_opened(
@@ -379,21 +390,21 @@ class BackupRestore:
         return sorted(closed, key=lambda topic: (topic.name != self._registry_name, topic.name))
 
     def _with_delay_topics(self, topics: list[SourceTopic]) -> list[SourceTopic]:
-        options, origins = self._options, self.plan.origins
+        options, sources = self._options, self.plan.sources
         return delay_topics.for_restore(
             topics,
-            {origins[topic.id].topic.name: topic.name for topic in topics},
+            {sources[topic.id].topic.name: topic.name for topic in topics},
             is_asked=DELAY_TARGET in {*options.acting, *options.settings},
             keeps_target=DELAY_TARGET in options.settings,
             redelivers=options.redelivers,
-            is_cut=any(origin.after for origin in origins.values()),
+            is_cut=self.plan.is_cut,
             differs=self.target.differs,
         )
 
     def _obstacle(
         self, topic: SourceTopic, present: Mapping[str, Entries]
     ) -> CopyFaultCause | None:
-        return self.target.obstacle(self.plan.description, topic, present[topic.name])
+        return self.target.obstacle(self.description, topic, present[topic.name])
 
     def _check_names(self, topics: list[SourceTopic], present: Mapping[str, Entries]) -> None:
         """Raise Exists unless each topic is either absent from the cluster or was begun by this
@@ -407,19 +418,22 @@ class BackupRestore:
 
     async def _look_at_clients(self, present: Mapping[str, Entries]) -> None:
         plan, matching = self.plan, self._options.matching or (lambda pattern, names: names)
-        begun = [topic.name for topic in plan.description.topics if topic.name in present]
+        begun = [topic.name for topic in self.description.topics if topic.name in present]
         if not self.is_opening:
-            groups = await clients.groups_to_restore(self._client, plan, begun, matching)
-            plan.description = replace(plan.description, groups=groups)
-        plan.findings += clients.broken_links(plan, present)
+            groups, found = await clients.groups_to_restore(
+                self._client, plan, self.description.groups, begun, matching
+            )
+            self.reported += found
+            self.description = replace(self.description, groups=groups)
+        self.reported += clients.broken_links(plan, self.description, present)
 
     async def _with_settings(self, topic: SourceTopic, defaults: Mapping[str, str]) -> SourceTopic:
         """Return the topic with the user's settings applied, and with any retention limit lifted
         that would delete restored records at once."""
-        given = {} if topic.name == self.plan.description.registry else dict(self._options.settings)
+        given = {} if topic.name == self.description.registry else dict(self._options.settings)
         if not topic.delay_target:
             given.pop(DELAY_TARGET, None)
-        if topic.id in self.plan.uncompacted_ms and "cleanup.policy" not in given:
+        if self.plan.became_compacted(topic.id) and "cleanup.policy" not in given:
             given |= self._without_compaction(topic, given)
         acting, plan = self._options.acting, self.plan
         saved = {**defaults}
@@ -427,17 +441,17 @@ class BackupRestore:
         # In this order, because `retention.ms` also rolls the segments of a tiered topic.
         for key in ("retention.ms", "retention.bytes"):
             config = config_of(saved | given)
-            if not await deletes_at_once(self._repository, plan, self._choice, topic, config, key):
+            if not await deletes_at_once(self._repository, plan, topic, config, key):
                 continue
             if key in given:
                 setting = f"{key}={given[key]}"
-                plan.findings.append(
+                self.reported.append(
                     notice(FindingKind.RETENTION_DELETES, topic.name, setting=setting)
                 )
                 continue
             given[key], option = "-1", config_options({key: saved[key]})
             cures = command("topic alter", topic.name, *option), plan.options_for(topic.id, *option)
-            plan.findings.append(
+            self.reported.append(
                 difference(
                     FindingKind.RETENTION_LIFTED, topic.name, *cures, key=key, value=saved[key]
                 )
@@ -451,23 +465,24 @@ class BackupRestore:
         `delete` must not expire.
         """
         plan, saved = self.plan, topic.effective
-        facts = {"time": iso(plan.uncompacted_ms[topic.id]), "policy": saved["cleanup.policy"]}
+        uncompacted_ms = plan.records.uncompacted_ms[topic.id]
+        facts = {"time": iso(uncompacted_ms), "policy": saved["cleanup.policy"]}
         if not self._choice.all_records:
             ways = ("--all-records",), ("--time", facts["time"])
             cures = [plan.options_for(topic.id, *each) for each in ways]
-            plan.findings.append(notice(FindingKind.BECAME_COMPACTED, topic.name, *cures, **facts))
+            self.reported.append(notice(FindingKind.BECAME_COMPACTED, topic.name, *cures, **facts))
             return {}
         keeping = {key: value for key, value in KEEP_EVERYTHING.items() if key not in given}
         facts["changes"] = ", ".join(f"{key} is {value}" for key, value in keeping.items())
         former = config_options({key: saved[key] for key in keeping if key in saved})
         back = command("topic alter", topic.name, *former)
-        plan.findings.append(difference(FindingKind.COMPACTION_LIFTED, topic.name, back, **facts))
+        self.reported.append(difference(FindingKind.COMPACTION_LIFTED, topic.name, back, **facts))
         return keeping
 
     async def _try_topics(
         self, present: Collection[str], defaults: Mapping[str, str], brokers: int
     ) -> None:
-        description, target = self.plan.description, self.target
+        description, target = self.description, self.target
         acting = self._options.acting
         target.state.accepted("cluster", description.settings, broker_definition)
         known = {key for topic in description.topics for key in topic.effective} | {
@@ -495,14 +510,14 @@ class BackupRestore:
         self.store = await self._file(STORE, "the key-value store, which has users, is")
         data = await self._file(USERS, "the users are")
         plan, saved = self.plan, msgspec.json.decode(data or b"[]", type=list[CopiedUser])
-        plan.description = replace(plan.description, users=await self._with_own_credentials(saved))
-        if plan.after:
-            later = await self._users_of(plan.after) if saved else []
-            before = replace(plan.point.description, users=saved)
-            after = replace(plan.after.description, users=saved if later is None else later)
+        self.description = replace(self.description, users=await self._with_own_credentials(saved))
+        if plan.points.after:
+            later = await self._users_of(plan.points.after) if saved else []
+            before = replace(plan.points.base.description, users=saved)
+            after = replace(plan.points.after.description, users=saved if later is None else later)
             unknown = [notice(FindingKind.USERS_UNKNOWN)] if later is None else []
             found = [*changes.of_cluster(before, after), *unknown]
-            plan.findings += changes.between(before, after, found)
+            self.reported += changes.between(before, after, found)
 
     async def _users_of(self, point: RecoveryPoint) -> list[CopiedUser] | None:
         """Return the users of a point that is not restored, or None if they cannot be read."""
@@ -532,11 +547,11 @@ class BackupRestore:
         return [present.get((each.user, each.mechanism), each) for each in saved]
 
     async def _file(self, name: str, what: str) -> bytes | None:
-        file, passphrase = self.plan.point.files.get(name), self._options.passphrase
+        file, passphrase = self.plan.points.base.files.get(name), self._options.passphrase
         if file is None:
             return None
         if file.is_encrypted and self._options.without_credentials:
-            self.plan.findings.append(notice(FindingKind.WITHOUT_CREDENTIALS, name, what=what))
+            self.reported.append(notice(FindingKind.WITHOUT_CREDENTIALS, name, what=what))
             return None
         try:
             data = await self._repository.get(file.key, file.size)
@@ -560,28 +575,40 @@ class BackupRestore:
         Normally these are the schemas that `topics` need. To add all saved schemas, pass the
         backed-up registry's own topic as `whole`.
         """
-        if whole and (history := await self._saved.history(whole.id, whole=True)):
+        copied = {topic.name for topic in topics}
+        if whole and (history := await self._history(whole, copied, whole=True)):
             self._add_schemas(whole, history.for_all())
         self.additions.check(self._registry)
         # Most topics share a history, and these questions take a look at all of its schemas.
         clashes = cache(lambda history: history.clashes_with(self._registry))
         is_within = cache(lambda history: history.is_within(self._registry))
         for topic in topics:
-            history = await self._saved.history(topic.id)
+            history = await self._history(topic, copied)
             # Records may also name a schema that the source has deleted.
             if history and (not whole or clashes(history)):
                 # If the cluster has all saved schemas already, no record has to be read.
                 used = set() if is_within(history) else await self._saved.used_by(topic, history)
-                name = self.plan.origins[topic.id].topic.name
+                name = self.plan.sources[topic.id].topic.name
                 self._add_schemas(topic, history.for_topic(name, topic.name, used))
         self._adds_schemas = bool([*self.additions.lacking(self._registry, self._schema_differs)])
 
+    async def _history(
+        self, topic: SourceTopic, copied: Collection[str], *, whole: bool = False
+    ) -> schemas.RegistryHistory | None:
+        if (replay := await self._saved.replay(topic.id, whole=whole)) is None:
+            return None
+        for each in replay.findings:
+            # The copier names the damage in the topics that it copies.
+            if each.kind is not FindingKind.DAMAGE or each.subject not in copied:
+                self.reported.append(each)
+        return replay.history
+
     def _add_schemas(self, topic: SourceTopic, additions: schemas.Additions) -> None:
         self.additions.update(additions)
-        self._saved.report_added_later(topic.id, additions)
+        self.reported += added_later(self.plan, topic.id, additions)
 
     def _schema_differs(self, text: str) -> None:
         self.target.differs(difference(FindingKind.SCHEMA_DIFFERS, schema=text))
 
     def _damaged(self, name: str, damage: str) -> None:
-        self.plan.findings.append(difference(FindingKind.DAMAGE, name, damage=damage))
+        self.reported.append(difference(FindingKind.DAMAGE, name, damage=damage))

@@ -20,7 +20,7 @@ from partitions.client import TopicPartition, offsets, records
 from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.resets import set_offsets
 from partitions.client.groups.share_consumer import ACCEPT, ShareConsumer
-from partitions.copy.backup.plan import RestoreSelection
+from partitions.copy.backup.planned_points import RestoreSelection
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.restore import BackupRestore, RestoreOptions
 from partitions.copy.backup.target import BackupTarget

@@ -13,7 +13,7 @@ from partitions.client import configs, topics
 from partitions.client.groups import progress
 from partitions.copy.backup import layout
 from partitions.copy.backup.encryption import Passphrase
-from partitions.copy.backup.plan import RestoreSelection
+from partitions.copy.backup.planned_points import RestoreSelection
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.restore import BackupRestore, RestoreOptions
 from partitions.copy.backup.target import BackupTarget

@@ -6,9 +6,18 @@ import pytest
 
 from partitions.client import TopicPartition, offsets, topics
 from partitions.copy import copier
-from partitions.copy.backup import holdings, layout, plan, points, pruning, verification
+from partitions.copy.backup import (
+    holdings,
+    layout,
+    planned_findings,
+    planned_points,
+    points,
+    pruning,
+    verification,
+)
 from partitions.copy.backup.writer import BackupWriter
 from partitions.copy.copier import Copier
+from partitions.copy.model import OffsetSpan
 from partitions.testing.reading import bounds, visible
 from tests.partitions.copy.kit import SECOND_US, committed, mutate, tell, values
 
@@ -220,6 +229,23 @@ def test_only_a_listed_time_stops_at_a_partial_point(is_first):
     tell(time_before_partial_points, is_first)
 
 
+def test_a_topic_may_grow_before_its_backlog_is_copied():
+    async def story(site):
+        await site.topic("large")
+        await site.backup()
+        await fill(site, 20)
+        time_ms = site.now_ms()
+        follower = Follower(site, "backup")
+        await follower.next_cycle()
+        await topics.grow(site.old, "large", 2)
+        await follower.catch_up()
+        done = await site.restore(time_ms=time_ms)
+        (topic,) = done.description.topics
+        assert topic.partitions == [OffsetSpan(0, 20)] and done.differences == []
+
+    tell(story)
+
+
 def test_findings_have_the_order_of_the_partitions_whichever_is_listed_first():
     async def story(site):
         await site.topic("large", 2)
@@ -367,7 +393,12 @@ def test_a_cycle_with_many_small_partitions_runs_to_its_end(monkeypatch):
 
 MUTANTS = [
     (holdings._extend_from_later, "not own.is_bounded", "True", (time_before_partial_points, True)),
-    (plan._holdings, "is_listed and before", "False", (time_before_partial_points, False)),
+    (
+        planned_points.choose_records,
+        "not points.is_exact",
+        "True",
+        (time_before_partial_points, False),
+    ),
     (
         holdings.extend_from_earlier,
         "max(own.start, other.start)",
@@ -381,7 +412,7 @@ MUTANTS = [
     (Copier._advance_time, "task.reading.offset < span.end", "False", (groups_beside_large,)),
     (Copier._cycle, "self.positions, lacking", "self.positions, []", (incomplete_point,)),
     (Copier._tasks, "begun.skips", "0", (overtaken_in_each_cycle,)),
-    (plan._partition, "held.is_partial", "False", (incomplete_point,)),
+    (planned_findings._of_partition, "held.is_partial", "False", (incomplete_point,)),
     (pruning._Prune._with_complete_points, "at < index", "False", (pruned_while_incomplete,)),
     (BackupWriter._may_finish, ">= saved[p].offset", ">= 0", (full_backup,)),
     (

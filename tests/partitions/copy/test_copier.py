@@ -6,11 +6,10 @@ import pytest
 
 from partitions.client import ClientError
 from partitions.copy import batches
-from partitions.copy.backup import layout, plan
+from partitions.copy.backup import layout, plan, saved_schemas
 from partitions.copy.backup.cycles import BackupCycles
 from partitions.copy.backup.files import FileWriter
 from partitions.copy.backup.restore import BackupRestore
-from partitions.copy.backup.saved_schemas import SavedSchemas
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.cluster import describing, schemas, settings
 from partitions.copy.cluster.source import ClusterSource
@@ -59,11 +58,11 @@ MUTANTS = [
     (BackupCycles.claim, "if keys != [own]:", "if False:", "another_clusters"),
     (FileWriter._put, "if is_secret:", "if False:", "all_else"),
     (layout.is_intact, "== checksum(data)", "is not None", "a_damaged_object"),
-    (plan._partition, "missing and not choice.skips_damage", "False", "a_missing_object"),
-    (plan._partition, "max(start, held.source_end_min)", "start", "a_time_cuts"),
+    (plan._range, "missing and not choice.skips_damage", "False", "a_missing_object"),
+    (plan._range, "max(start, held.source_end_min)", "start", "a_time_cuts"),
     (BackupRestore._check_names, "topic.name in present", "False", "nothing_is_overwritten"),
     (BackupRestore._with_settings, "not await", "True or await", "old_records"),
-    (SavedSchemas._replay, "only_adds=is_later", "only_adds=False", "a_time_keeps"),
+    (saved_schemas._apply, "only_adds=is_later", "only_adds=False", "a_time_keeps"),
     (BackupRestore._begun_with, "and copy_state.restore", "and False", "an_interrupted_restore"),
     (schemas.Additions.check, "not is_same(first, each.schema)", "False", "schemas_are_added"),
     (BackupRestore._plan_schemas, "history.clashes_with(self._registry)", "False", "the_id_of"),

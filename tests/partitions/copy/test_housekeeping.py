@@ -61,7 +61,7 @@ async def old_topic(site, settings, is_lifted, is_nightly=False, **choice):
     await site.sleep(3 * SECOND_US)
     assert await bounds(site.new, "t") == (0, 3)
     has_lost = await bounds(site.new, "kept") != (0, 3)
-    assert kept.differences == [] and bool(kept.plan.notices) == has_lost
+    assert kept.differences == [] and bool(kept.notices) == has_lost
     assert has_lost == is_lifted or choice
 
 
@@ -210,7 +210,7 @@ def test_a_restore_does_not_repeat_a_mistaken_compaction(monkeypatch):
             )
             own = await settings_of(site.new, name)
             keys = "cleanup.policy", "retention.ms", "retention.bytes"
-            return [own.get(key) for key in keys], done.differences, done.plan.notices
+            return [own.get(key) for key in keys], done.differences, done.notices
 
         own, (difference,), _ = await restore("t", "all", {})
         assert own == ["delete", "-1", "-1"] and difference.endswith(

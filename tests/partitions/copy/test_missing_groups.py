@@ -61,7 +61,7 @@ def saved_offsets(pair):
 
 
 def not_saved(restore):
-    findings = restore.plan.findings
+    findings = restore.reported
     return [
         f.facts["what"] for f in findings if f.kind is FindingKind.NOT_SAVED and f.is_difference
     ]

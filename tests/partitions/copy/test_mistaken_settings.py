@@ -122,7 +122,7 @@ class Accident:
             )
 
         done = await restore("t", {})
-        notices, differences = " ".join(done.plan.notices), " ".join(done.differences)
+        notices, differences = " ".join(done.notices), " ".join(done.differences)
         count = sum(time_ms is None or each <= time_ms for each in self.times)
         await self.check_records(count, "", may_compact=self.was_compacted or POLICY in notices)
         assert "behind" not in differences, "restored records are said to be missing"
@@ -132,7 +132,7 @@ class Accident:
         # With --all-records, one expired record lifts the limit. Compaction may shrink a log first.
         exact = LIMITS[:1] if self.was_compacted or self.is_compacted else LIMITS
         for key in [key for key in exact if f"{key} is -1" in differences and not all_records]:
-            value = done.plan.point.description.topics[0].effective[key]
+            value = done.plan.points.base.description.topics[0].effective[key]
             await restore(key, dict.fromkeys(LIMITS, "-1") | {key: value})
             await site.sleep(3 * SECOND_US)
             if not (await bounds(site.new, key))[0]:

@@ -50,7 +50,7 @@ def test_a_restore_names_what_a_queue_loses(accepted, start, differences, has_co
     site.run(site.backup())
     restore = site.run(site.restore())
     assert restore.differences == differences
-    assert (DELIVERY_COUNTS in restore.plan.notices) == has_counts
+    assert (DELIVERY_COUNTS in restore.notices) == has_counts
     assert site.run(progress.positions(site.new, "q", GroupProtocol.SHARE))[PLACE].offset == start
 
 
@@ -153,9 +153,9 @@ def test_a_restore_names_a_dead_letter_topic_that_it_does_not_bring(rename, is_n
     site.run(site.backup())
     restore = site.run(site.restore(topics={"t": None} | rename))
     assert restore.differences == []
-    assert ["--topic dlq.t" in text for text in restore.plan.notices] == [True] * is_named
+    assert ["--topic dlq.t" in text for text in restore.notices] == [True] * is_named
     site.run(topics.create(site.new, "dlq.t", 1, 1, exist_ok=True))
-    assert site.run(site.restore(topics={"t": "again"})).plan.notices == []
+    assert site.run(site.restore(topics={"t": "again"})).notices == []
 
 
 def like_kafka(site, monkeypatch, meanwhile=None):

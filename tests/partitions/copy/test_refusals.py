@@ -8,7 +8,7 @@ from msgspec.structs import astuple, replace
 from metadata.cluster.acls import Acl, AclFilter
 from partitions.client import CONTROLLER, TopicPartition, offsets, topics, users
 from partitions.client.acls import create_request, delete_request
-from partitions.copy.backup.plan import RestoreSelection
+from partitions.copy.backup.planned_points import RestoreSelection
 from partitions.copy.backup.restore import BackupRestore, RestoreOptions
 from partitions.copy.cluster import describing, security
 from partitions.copy.findings import FindingKind
@@ -58,8 +58,8 @@ async def prepared(site, **saved):
     await restore.prepare()
     long, short = CopiedOffset(topic.id, 0, 0, "x" * 5000), CopiedOffset(topic.id, 1, 0)
     groups = [CopiedGroup("g", offsets=[long, short])] if "users" in saved else []
-    restore.plan.description = replace(restore.plan.description, groups=groups, **saved)
-    restore.copier._source._description = restore.plan.description
+    restore.description = replace(restore.description, groups=groups, **saved)
+    restore.copier._source._description = restore.description
     return restore
 
 

@@ -12,7 +12,7 @@ from metadata.cluster import scram_credentials
 from metadata.input.dates import iso
 from partitions.client import Client, ClientError, TopicPartition, imports, offsets, topics, users
 from partitions.copy.backup import history, layout, pruning, source, verification
-from partitions.copy.backup.plan import RestoreSelection
+from partitions.copy.backup.planned_points import RestoreSelection
 from partitions.copy.backup.restore import BackupRestore, RestoreOptions
 from partitions.copy.cluster import describing
 from partitions.copy.cluster.groups import GroupWriter
@@ -89,7 +89,7 @@ async def test_a_restore_of_the_accident_is_refused_or_named(site, accident):
         await site.write("t", b"new")
         newest = await point(site)
         restore = await site.restore(topics={"t": "a"})
-        text = [*restore.differences, *restore.plan.notices][0]
+        text = [*restore.differences, *restore.notices][0]
         assert accident in text and iso(good) in text
         assert len(restore.differences) == (accident == "made anew")
         assert (await site.restore(topics={"t": "b"}, time_ms=newest)).differences == []
@@ -137,7 +137,7 @@ async def test_retention_and_purges_are_no_accidents(site):
         await site.sleep(SECOND_US)
     await point(site)
     restore = await site.restore()
-    (notice,) = restore.plan.notices
+    (notice,) = restore.notices
     assert restore.differences == [] and notice.startswith("t was purged of 3 consumed offsets")
 
 
@@ -219,7 +219,7 @@ async def test_missing_users_are_a_difference_if_they_were_wanted_and_could_be_s
         writer = site.process().backup(passphrase=None if why == "no passphrase" else "secret")
         assert writer.compare(await writer.cycle()).differences == []
     restore = await site.restore(options=RestoreOptions(without_credentials=why == "as was asked"))
-    (text,) = restore.differences + restore.plan.notices
+    (text,) = restore.differences + restore.notices
     assert why in text and bool(restore.differences) == is_difference
 
 
@@ -233,7 +233,7 @@ async def test_a_source_that_cannot_export_users_needs_no_passphrase(site, monke
         patched.setattr(Client, "_own_versions", like_kafka)
         await point(site)
     restore = await site.restore()
-    assert restore.differences == [] and "cannot export" in restore.plan.notices[0]
+    assert restore.differences == [] and "cannot export" in restore.notices[0]
 
 
 @simulated
@@ -242,7 +242,7 @@ async def test_topics_that_are_left_out_are_named_and_continued_later(site):
     await point(site, is_full=True)
     await point(site, excluded=["t*"])
     restore = await site.restore()
-    assert restore.differences == [] and "on request: t" in restore.plan.notices[-1]
+    assert restore.differences == [] and "on request: t" in restore.notices[-1]
     await site.restore(topics={"t": None})
     assert await values(site.new, "t") == SAVED
     assert (await site.backup()).bytes == 0

@@ -92,7 +92,7 @@ def test_members_never_repeat_finished_work(kind, subscribed, name, outcome):
             return
         restore = await site.restore(topics={"t": name}, options=options)
         assert bool(restore.differences) == (outcome == "difference")
-        assert any("group g" in text for text in restore.plan.notices) == (outcome == "notice")
+        assert any("group g" in text for text in restore.notices) == (outcome == "notice")
 
     with quiet_logs():
         site = Site()

@@ -23,7 +23,7 @@ from partitions.client.groups.resets import Goal
 from partitions.client.groups.share_consumer import ShareConsumer
 from partitions.copy import copier
 from partitions.copy.backup import encryption
-from partitions.copy.backup.plan import NoRecords
+from partitions.copy.backup.planned_findings import NoRecords
 from partitions.copy.backup.restore import RestoreOptions
 from partitions.copy.cluster import describing, schemas
 from partitions.copy.cluster import source as cluster_source
@@ -193,7 +193,7 @@ class Run:
             self.log("differs:" if each.is_difference else "notice:", each)
             assert all(cure_text(cure) in str(each) for cure in each.cures), "a cure is not printed"
         await clean(self.site.target)
-        for topic in done.plan.description.topics:
+        for topic in done.description.topics:
             if topic.name == SCHEMAS:
                 continue
             self._created.append(topic.name)

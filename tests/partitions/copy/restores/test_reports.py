@@ -98,11 +98,11 @@ def test_a_change_between_two_points_is_reported_with_both_times(words):
         time_ms = await moment(site)
         after = await point(site)
         done = await site.restore(time_ms=time_ms)
-        (text,) = done.differences + done.plan.notices
+        (text,) = done.differences + done.notices
         assert text.startswith(words) and f"{before} and {after}" in text
         assert len(done.differences) == (words in DIFFERENCES)
         other = await site.restore(time_ms=time_ms, topics={"other": "alone"})
-        assert other.differences + other.plan.notices == []
+        assert other.differences + other.notices == []
 
     tell(story)
 
@@ -170,7 +170,7 @@ def test_a_setting_that_the_user_overrides_is_no_change():
         await site.backup()
         options = RestoreOptions(settings={"retention.ms": "3600000"})
         done = await site.restore(time_ms=time_ms, options=options)
-        assert done.differences + done.plan.notices == []
+        assert done.differences + done.notices == []
 
     tell(story)
 
@@ -209,9 +209,9 @@ def test_records_behind_an_open_transaction_are_named_until_the_backup_has_them(
         await site.write("t", b"too late, whatever its timestamp", at_ms=time_ms)
         await site.backup()
         done = await site.restore(time_ms=time_ms)
-        assert done.differences + done.plan.notices == []
+        assert done.differences + done.notices == []
         assert await values(site.new, "t") == [b"behind"], "records are missing"
-        assert early.differences == [] and "transaction was still open" in early.plan.notices[0]
+        assert early.differences == [] and "transaction was still open" in early.notices[0]
 
     tell(story)
 
@@ -257,7 +257,7 @@ async def full_backup_of_another_log(site):
     assert await values(site.new, "t") == [b"old"], "another log is restored"
     assert before in done.differences[0] and after in done.differences[0]
     newest = await site.restore(topics={"t": "newest"}, all_records=True)
-    assert newest.differences == [] and before in newest.plan.notices[0]
+    assert newest.differences == [] and before in newest.notices[0]
 
 
 def test_a_fresh_copy_of_another_log_does_not_replace_the_old_one():
@@ -350,7 +350,7 @@ def test_a_time_reports_a_topic_that_is_left_out(selection):
     async def story(site):
         async def restore(time_ms):
             done = await site.restore(time_ms=time_ms)
-            for topic in done.plan.description.topics:
+            for topic in done.description.topics:
                 await topics.delete(site.new, topic.name)
             return done.findings
 
@@ -409,7 +409,7 @@ def test_an_older_copy_with_more_is_a_difference_if_it_precedes_compaction(polic
         for _ in range(2):
             await site.backup(is_full=True)
         done = await site.restore(all_records=True)
-        said = done.differences if policy == "delete" else done.plan.notices
+        said = done.differences if policy == "delete" else done.notices
         assert f"`--topic t {before} --all-records" in " ".join(said), "the copy is not named"
         assert bool(done.differences) == (policy == "delete")
 
@@ -430,7 +430,7 @@ def test_damage_in_an_older_copy_does_not_stop_a_restore():
         site.bucket.objects[key] = b"cut"
         await site.backup(is_full=True)
         done = await site.restore(all_records=True)
-        assert done.differences + done.plan.notices == []
+        assert done.differences + done.notices == []
         assert await values(site.new, "t") == [b"1", b"2"]
 
     tell(story)
@@ -453,6 +453,6 @@ def test_only_the_prune_that_hides_a_switch_to_compaction_names_it(policy):
         assert [advice in text for text in await prune(keep=2)] == [True] * (policy == "delete")
         assert await prune(keep=1) == []
         done = await site.restore(all_records=True)
-        assert done.differences + done.plan.notices == []
+        assert done.differences + done.notices == []
 
     tell(story)

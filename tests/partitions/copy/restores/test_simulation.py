@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.copy.backup import changes, plan, planned_groups, saved_schemas
+from partitions.copy.backup import changes, plan, planned_findings, planned_groups, saved_schemas
 from tests.partitions.copy.kit import mutate
 from tests.partitions.copy.restores.simulation import run_seed
 from tests.soak import first
@@ -27,17 +27,17 @@ def test_a_restore_brings_what_the_source_had_or_says_how_to_get_it(seed):
 MUTANTS = [
     (changes.of_topics, "yield difference", "yield notice", "a deleted topic is back"),
     (changes.of_offsets, "if at in filled", "if False", "a group skips records"),
-    (changes.of_offsets, "if may_be_old or", "if True or", "false alarm"),
-    (changes.of_cluster, "allows == (key in old)", "False", "access is back in silence"),
+    (changes._started, "if may_be_old or", "if True or", "false alarm"),
+    (changes.of_cluster, "if loses_access", "if False", "access is back in silence"),
     (
         plan.RestorePlan.options_for,
         "    name = ",
         "    return options\n    name = ",
         "advice harms another",
     ),
-    (plan._left_out, "is_whole and last and last.is_kept", "False", "no advice leads"),
+    (planned_findings._left_out, "is_whole and last and last.is_kept", "False", "no advice leads"),
     (planned_groups.to_earliest, "name if is_whole", "name if True", "advice resets too much"),
-    (saved_schemas.SavedSchemas._replay, "in points:", "in points[-1:]:", "schemas are missing"),
+    (saved_schemas.SavedSchemas._parts, "in points:", "in points[-1:]:", "schemas are missing"),
 ]
 
 
