@@ -29,6 +29,9 @@ yet, because a single log entry has to hold them all."""
 PASSED_MAX: Final = 1000
 """How many cancellations are remembered past their due time, so that a repeated request gets the
 same response."""
+SLICE_RECORDS = threshold(2048, tiny=(1,))
+"""After loading or testing this many cancellations, a replica yields to the event loop. A log
+entry is always loaded whole."""
 TIER_FACTOR = threshold(16, tiny=(1, 2))
 _PAGE_RECORDS: Final = CANCELLED_MAX // len(control_entries.CANCELLED_PAGES) + 1
 """Cancellations are spread over several log entries (pages), and a page with this many live ones
@@ -51,18 +54,32 @@ class Cancellations:
         self._keys: list[Key] = []
         self._read: dict[int, bytes] = {}
         self._done = NO_PROGRESS
+        self._search: tuple[DeliveryProgress, int] | None = None
+        """The progress for which `_keys` is being searched, and the position to continue at."""
 
-    def follow(self, committed: Mapping[int, bytes], done: DeliveryProgress) -> None:
-        """Load the cancellations from the committed log entries that have changed, and forget those
-        whose records the delivery progress `done` has passed."""
-        if done != self._done:
-            self._forget(done)
-        for kind, entry in committed.items():
-            if entry is not self._read.get(kind) and kind in control_entries.CANCELLED_KINDS:
-                self._read[kind] = entry
-                self._add(control_entries.decode_cancelled(kind, entry))
+    def follow(self, committed: Mapping[int, bytes], done: DeliveryProgress) -> bool:
+        """Forget the cancellations whose records the delivery progress `done` has passed, and load
+        those in the committed log entries that have changed.
+
+        This does one slice of that work, and returns whether it was the last. Until then, some
+        cancellations may be missing.
+        """
+        is_complete = (done == self._done or self._forget(done)) and self._load(committed)
         for offset in list(islice(self.passed, max(0, len(self.passed) - PASSED_MAX))):
             del self.passed[offset]
+        return is_complete
+
+    def _load(self, committed: Mapping[int, bytes]) -> bool:
+        loaded = 0
+        for kind, entry in committed.items():
+            if entry is not self._read.get(kind) and kind in control_entries.CANCELLED_KINDS:
+                if loaded >= SLICE_RECORDS:
+                    return False
+                self._read[kind] = entry
+                found = control_entries.decode_cancelled(kind, entry)
+                self._add(found)
+                loaded += len(found)
+        return True
 
     def _add(self, found: Mapping[int, int]) -> None:
         new = []
@@ -80,27 +97,34 @@ class Cancellations:
             for key in new:
                 insort(self._keys, key)
 
-    def _forget(self, done: DeliveryProgress) -> None:
-        reached = self._reached_by(done)
-        gone = _done_among(reached, done)
-        self._keys[: len(reached)] = [key for key in reached if key[1] not in gone]
+    def _forget(self, done: DeliveryProgress) -> bool:
+        # A search that has begun keeps its progress: starting over at each change might never end.
+        progress, start = self._search or (done, 0)
+        reached = self._reached_by(progress)
+        end = min(reached, start + SLICE_RECORDS)
+        tested = self._keys[start:end]
+        gone = _done_among(tested, progress)
+        self._keys[start:end] = [key for key in tested if key[1] not in gone]
         for offset in gone:
             del self.due_by_offset[offset]
         self.passed |= gone
-        self._done = done
+        if end < reached:
+            self._search = progress, end - len(gone)
+        else:
+            self._search, self._done = None, progress
+        return self._done == done
 
-    def _reached_by(self, done: DeliveryProgress) -> list[Key]:
-        """Return the (due time, offset) of the cancelled records that delivery may have passed
-        since the last update, given its new progress `done`. The list may include some that it has
-        not passed."""
+    def _reached_by(self, done: DeliveryProgress) -> int:
+        """Return how many of the first cancelled records delivery may have passed since the last
+        update, given its new progress `done`. It need not have passed them all."""
         cursors = [step.cursor for step in done.steps if step not in self._done.steps]
-        return self._keys[: bisect_right(self._keys, max(cursors, default=FIRST_KEY))]
+        return bisect_right(self._keys, max(cursors, default=FIRST_KEY))
 
     def count(self, done: DeliveryProgress, until: Key = LAST_KEY) -> int:
         """Count the cancelled records that delivery, whose progress is `done`, has yet to pass.
         Only those up to the (due time, offset) `until` count."""
-        gone = _done_among([key for key in self._reached_by(done) if key <= until], done)
-        return bisect_right(self._keys, until) - len(gone)
+        end = bisect_right(self._keys, until)
+        return end - len(_done_among(self._keys[: min(end, self._reached_by(done))], done))
 
     def listed(self, after: Key, count: int) -> list[Key]:
         """Return up to `count` (due time, offset) keys of cancelled records after `after`, in

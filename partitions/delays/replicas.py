@@ -100,7 +100,10 @@ class DelayPartition:
         if self._delivery is not None and not self._delivery.state.is_current:
             self._delivery.close()
             self._delivery = None
-        self.waiting.follow()
+        if not self.waiting.follow():
+            # A delivery that began now would send the records whose cancellations are not loaded.
+            self._task.after(0)
+            return
         # A new leader waits until no control entry is pending, so that it sees the last plan.
         if self._delivery is None and replica.is_leader and not replica.log.states.controls:
             level = self._targets.feature_level

@@ -139,8 +139,9 @@ class LeaderState:
 
     def cancel(self, found: Mapping[int, int]) -> None:
         """Cancel the delayed records in `found`, which maps offsets to due times, except those that
-        are already delivered or being delivered."""
-        self._waiting.follow()
+        are already delivered or being delivered. This may raise WouldBlock, before it has changed
+        anything."""
+        self._waiting.catch_up()
         known, done, step = self._waiting.cancellations, self._waiting.done, self.step
         self._cancelling = {
             offset: due_ms

@@ -72,9 +72,9 @@ class WaitingRecords:
         self._held_behind: list[int] = []
         """The last stable offset and the open transactions' first offsets when `_held` was read."""
 
-    def follow(self) -> None:
+    def follow(self) -> bool:
         """Update which delayed records count as delivered or cancelled, from the Raft entries that
-        were committed since the last call."""
+        were committed since the last call. Return False if the cancellations need more calls."""
         log = self._replica.log
         entry = log.states.state_controls.get(control_entries.STEP)
         if entry is not self._step_entry:
@@ -82,7 +82,16 @@ class WaitingRecords:
             self._index.advance(done)
             self._step_entry, self.done = entry, self.done.union(done)
         self.done = self.done.with_step(log.log_start_offset, LAST_KEY)
-        self.cancellations.follow(log.states.state_controls, self.done)
+        return self.cancellations.follow(log.states.state_controls, self.done)
+
+    def catch_up(self) -> None:
+        """Like `follow`, but raise WouldBlock until the cancellations are complete."""
+        while not self.follow():
+            self._pause()
+
+    def _pause(self) -> None:
+        with self._replica.nowait():
+            self._replica.log.files.pause()
 
     @property
     def _delivered(self) -> DeliveryProgress:
@@ -92,7 +101,7 @@ class WaitingRecords:
 
     def count(self, now_ms: int) -> DelayBacklog | None:
         """Count the waiting records, and those whose time has come."""
-        self.follow()
+        self.catch_up()
         held, counts = self._read_held(), self._index.counts(now_ms)
         if counts is None:
             return None
@@ -108,7 +117,7 @@ class WaitingRecords:
         """List the next undelivered records after the (due time, offset) `after`, in order of
         delivery. The list may be empty although more records follow. None means that the index is
         not ready."""
-        self.follow()
+        self.catch_up()
         held, cancelled = self._read_held(), self.cancellations.due_by_offset
         records = self._index.listed(after, max_records, max_bytes, cancelled)
         if records is None:
@@ -156,7 +165,7 @@ class WaitingRecords:
     def first_offset(self) -> int | None:
         """Return the offset below which no record of the delay topic waits for delivery, or None
         while its index is being loaded."""
-        self.follow()
+        self.catch_up()
         return self._index.first_waiting_offset(self.cancellations.due_by_offset)
 
     def _read_held(self) -> list[Key]:
@@ -174,8 +183,7 @@ class WaitingRecords:
             keys, self._held_end = self._read_keys(self._held_end, _TURN_BYTES)
             self._held = sorted(self._held + keys)
             if self._held_end < end:
-                with replica.nowait():
-                    replica.log.files.pause()
+                self._pause()
         return self._held
 
     def _read_keys(self, offset: int, max_bytes: int) -> tuple[list[Key], int]:

@@ -40,7 +40,7 @@ def describe_state(
 
     async def work() -> None:
         await asked.state.committed()
-        waiting.follow()
+        await asked.read(waiting.catch_up)
         after = (request.after_due_time, request.after_offset)
         keys = waiting.cancellations.listed(after, CANCELLED_PER_PAGE)
         body.cancelled_due_times = [due_ms for due_ms, _ in keys]
@@ -70,12 +70,13 @@ def import_state(
     asked = DelayRequest(services, context, request.topic, request.partition)
     asked.require_new_formats("copies of delay topics")
     replica, state = asked.delay_partition.replica, asked.state
-    check_writer(replica.topic, replica.config.kind, replica.state, PartitionWriter.COPIER)
     done = NO_PROGRESS
     for step in request.progress:
         done = done.with_step(step.horizon, (step.due_time, step.offset))
 
-    async def work() -> None:
+    def merge() -> None:
+        # Each attempt checks this, because the topic may be opened while the request waits.
+        check_writer(replica.topic, replica.config.kind, replica.state, PartitionWriter.COPIER)
         in_log = range(replica.log_start_offset, replica.end_offset)
         cancelled = zip(request.cancelled_offsets, request.cancelled_due_times, strict=True)
         state.cancel({offset: due_ms for offset, due_ms in cancelled if offset in in_log})
@@ -88,6 +89,9 @@ def import_state(
         state.merge_kept(rows, range(request.refused_from, request.refused_below), done)
         if request.is_last:
             state.merge_progress(done)
+
+    async def work() -> None:
+        await asked.read(merge)
         await state.committed()
 
     return asked.answer(importing.ImportRoomStateResponse(), work())

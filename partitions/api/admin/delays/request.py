@@ -137,7 +137,7 @@ class DelayRequest:
         number stays the same for `DELIVERY_WAIT_US`.
         """
         reactor, count, due_us = self._services.reactor, 0, 0
-        while left := len(on_their_way()):
+        while left := len(await self.read(on_their_way)):
             if left != count:
                 count, due_us = left, reactor.now_us() + DELIVERY_WAIT_US
             if reactor.now_us() >= due_us:

@@ -12,10 +12,12 @@ from partitions.api.admin.delays import request
 from partitions.api.data.deliveries import DelayedDeliveries
 from partitions.api.share_groups import dead_letters
 from partitions.client import ClientError
-from partitions.delays import control_entries, delivery
+from partitions.delays import control_entries, delivery, replicas
+from partitions.delays.cancellations import Cancellations
 from partitions.delays.delivery import PartitionDelivery
 from partitions.delays.index import limits
 from partitions.records import Codec, Record, split_batches
+from raftlog.boundary import PeriodicTask
 from tests.partitions.sim.test_delay_topics import DELAY_TOPIC, Scene, after
 
 pytestmark = pytest.mark.sim
@@ -157,3 +159,24 @@ def test_what_a_delay_topic_holds_at_level_8_arrives_once_at_level_9(monkeypatch
     scene.restart()
     scene.wait(10)
     assert scene.values() == [b"at once", b"a", b"b", b"last"]
+
+
+@pytest.mark.parametrize("is_mutant", [False, True])
+def test_a_leader_delivers_nothing_until_it_has_loaded_all_cancellations(monkeypatch, is_mutant):
+    scene = Scene()
+    scene.send(after("3s", b"gone"), after("3s", b"kept"))
+    scene.cancel(0)
+    loaded_us, load = scene.cluster.reactor.now_us() + 10_000_000, Cancellations._load
+
+    def load_late(self, committed):
+        return load(self, committed) if scene.cluster.reactor.now_us() >= loaded_us else is_mutant
+
+    class SlowTask(PeriodicTask):  # Slices take no simulated time otherwise.
+        def after(self, delay_us):
+            super().after(delay_us + 100_000)
+
+    monkeypatch.setattr(Cancellations, "_load", load_late)
+    monkeypatch.setattr(replicas, "PeriodicTask", SlowTask)
+    scene.restart()
+    scene.wait(12)
+    assert scene.values() == ([b"gone", b"kept"] if is_mutant else [b"kept"])
