@@ -42,7 +42,7 @@ class Spares:
         self._fs = fs
         self._directory = directory
         self._segment_bytes = part_bytes
-        self._wanted = wanted
+        self.wanted = wanted
         self._ready: deque[tuple[str, File]] = deque()
         self._retired: deque[tuple[int, WalSegment]] = deque()
         self._surplus: list[tuple[str, File]] = []
@@ -84,7 +84,7 @@ class Spares:
         """Keep a WAL file that an earlier process preallocated, or remove it if it is surplus or
         has the wrong size."""
         file = self._fs.open(f"{self._directory}/{name}")
-        if len(self._ready) < self._wanted and file.size() == size == self._segment_bytes:
+        if len(self._ready) < self.wanted and file.size() == size == self._segment_bytes:
             self._ready.append((name, file))
             return
         file.close()
@@ -111,6 +111,15 @@ class Spares:
         close_segment(self._fs, self._directory, segment)
         self._retired.append((release_round, segment))
 
+    def is_too_short(self, segment: WalSegment) -> bool:
+        """Return whether the segment's file is not worth filling up with zeros, and so is removed
+        when it is recycled.
+
+        That is a segment that began without a spare, and has mostly references. The zeros would
+        cost nearly as much as the copies that those have saved.
+        """
+        return segment.capacity < min(self._segment_bytes, segment.referenced_bytes)
+
     def job(
         self, durable: int, keep: int = 0, *, allocate: bool = True
     ) -> Callable[[], None] | None:
@@ -123,10 +132,10 @@ class Spares:
         """
         if self._busy:
             return None
-        keep = max(keep, self._wanted)
+        keep = max(keep, self.wanted)
         released = [segment for number, segment in self._retired if number <= durable]
         surplus = self._surplus = [self._ready.pop() for _ in range(len(self._ready) - keep)]
-        lacking = self._wanted - len(self._ready) if allocate else 0
+        lacking = self.wanted - len(self._ready) if allocate else 0
         if self.failed and usable_bytes(self._fs, self._directory) < 2 * self._segment_bytes:
             lacking = 0
         if not released and not surplus and lacking <= 0:
@@ -143,7 +152,7 @@ class Spares:
                 for segment in released:
                     self._release(segment, keep)
                     self._retired.popleft()
-                for name in names[: max(0, self._wanted - len(self._ready))]:
+                for name in names[: max(0, self.wanted - len(self._ready))]:
                     self._allocate(name)
             finally:
                 self._busy = False
@@ -151,7 +160,8 @@ class Spares:
         return work
 
     def _release(self, segment: WalSegment, keep: int) -> None:
-        if len(self._ready) < keep and segment.capacity <= self._segment_bytes:
+        fits = segment.capacity <= self._segment_bytes and not self.is_too_short(segment)
+        if fits and len(self._ready) < keep:
             segment.file = self._fs.open(f"{self._directory}/{segment.name}")
             try:
                 self._fill(segment.file, _cut_to_durable(segment))

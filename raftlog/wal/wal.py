@@ -1011,6 +1011,9 @@ class Wal:
         Up to `keep` files stay as spares, even if fewer are configured.
         """
         self._check()
+        if any(map(self._spares.is_too_short, self._contents.segments)) and self.may_grow():
+            # That segment will leave no spare behind, so a full file is kept in its place.
+            keep = max(keep, self._spares.wanted + 1)
         live = sum(
             [max(segment.capacity, self._segment_bytes) for segment in self._contents.segments]
         )

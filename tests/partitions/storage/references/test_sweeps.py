@@ -10,6 +10,7 @@ from raftlog.engine import checkpoints, wal_recycling
 from raftlog.engine.pacing import late_cuts
 from raftlog.engine.pauses import PauseState
 from raftlog.errors import CorruptLog, WouldBlock
+from raftlog.wal.spare_files import Spares
 from tests.partitions.storage.references.follower import LARGE, SMALL, Follower
 from tests.partitions.storage.references.test_crashes import WAYS, recover
 
@@ -38,6 +39,29 @@ def test_one_sync_of_each_written_log_frees_many_segments(monkeypatch):
     assert follower.wal.statistics().parts > 4
     follower.run(10**6)
     assert (sum(syncs), follower.wal.statistics().parts) == (8, 1)
+
+
+@pytest.mark.parametrize("wait_us", [3000, 5000, 15_000])
+def test_references_that_outrun_the_sweeps_cause_no_zeros(monkeypatch, wait_us):
+    monkeypatch.setattr(wal_recycling, "WAIT_US_EACH", wait_us)
+    follower, zeros = Follower(segment_bytes=1 << 30, part_bytes=1 << 17).warm_up(), []
+    fill = Spares._fill
+
+    def counted(self, file, start):
+        zeros.append(follower.wal.segment_bytes - start)
+        fill(self, file, start)
+
+    monkeypatch.setattr(Spares, "_fill", counted)
+    for _ in range(3):
+        for number in range(15):
+            follower.partitions[1 + number % 2].append(50_000)
+            follower.run(5000)
+        follower.run(2 * wal_recycling.SPARES_US)
+        assert follower.wal.statistics().file_bytes < 2.5 * follower.wal.segment_bytes
+    assert follower.wal.statistics().rolls_without_spare > 3
+    assert sum(zeros) <= follower.wal.segment_bytes, "only the first file had to be filled up"
+    for way in WAYS:
+        recover(follower, way, Random(1))
 
 
 def crash_around_a_pause(patch, stride, ways=WAYS):
