@@ -32,6 +32,7 @@ from partitions.copy.backup.planned_points import RestoreSelection
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.saved_schemas import SavedSchemas, added_later
 from partitions.copy.backup.source import BackupSource
+from partitions.copy.backup.writer import cluster_id_of
 from partitions.copy.cluster import copy_states, delay_topics, registry_topic, schemas, settings
 from partitions.copy.cluster.describing import Entries
 from partitions.copy.cluster.target import ClusterTarget
@@ -138,6 +139,8 @@ class BackupRestore:
         self._options = options
         self._registry = RegistryState()
         self._adds_schemas = False
+        self._is_source = False
+        """Whether the cluster is the one that was backed up. It is only set if it has schemas."""
         self._registry_name = SCHEMAS
         self._closed: list[SourceTopic] = []
         self._further_credentials: list[CopiedUser] = []
@@ -227,6 +230,8 @@ class BackupRestore:
             self.phase.begin("reading the schemas")
             if name in present:
                 self._registry = await schemas.read_registry(self._client, name)
+                cluster_id = await cluster_id_of(self._client)
+                self._is_source = cluster_id == self.description.cluster_id
             await self._plan_schemas(topics, whole=own)
         if not choice.topics:
             await self._read_files()
@@ -604,6 +609,10 @@ class BackupRestore:
         return replay.history
 
     def _add_schemas(self, topic: SourceTopic, additions: schemas.Additions) -> None:
+        # The source's own versions are not restored. Elsewhere they may be an interrupted run's.
+        if self._is_source:
+            later, find = additions.added_later, self._registry.version
+            additions.added_later = [each for each in later if not find(each.subject, each.number)]
         self.additions.update(additions)
         self.reported += added_later(self.plan, topic.id, additions)
 

@@ -14,6 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from metadata.settings import ConfigSource, topic_definition
+from metadata.settings.consistency import DEAD_LETTER_PREFIX, DEAD_LETTERS
 from metadata.settings.delays import DELAY_TARGET
 from partitions import wire
 from partitions.client import (
@@ -155,6 +156,9 @@ class ClusterTarget:
         self.phase.begin("checking the settings, quotas and ACLs")
         self.state.validate_only = True
         await self._write_cluster_settings(source, await self.existing())
+        if DEAD_LETTER_PREFIX in source.settings:
+            # The cluster would check these names against the prefix that it has before the copy.
+            source = replace(source, groups=list(map(_without_dead_letters, source.groups)))
         await self.state.group_settings(source)
         await self.state.security(source)
 
@@ -631,6 +635,10 @@ class ClusterTarget:
 
 def _without_delay(topic: SourceTopic) -> SourceTopic:
     return replace(topic, settings={k: v for k, v in topic.settings.items() if k != DELAY_TARGET})
+
+
+def _without_dead_letters(group: CopiedGroup) -> CopiedGroup:
+    return replace(group, settings={k: v for k, v in group.settings.items() if k != DEAD_LETTERS})
 
 
 def _unwritten(chunk: CopyChunk, error: ClientError) -> CopyFaultCause:

@@ -6,8 +6,10 @@ import pytest
 from msgspec.structs import astuple, replace
 
 from metadata.cluster.acls import Acl, AclFilter
-from partitions.client import CONTROLLER, TopicPartition, offsets, topics, users
+from metadata.settings.consistency import DEAD_LETTER_PREFIX, DEAD_LETTERS
+from partitions.client import CONTROLLER, TopicPartition, configs, offsets, topics, users
 from partitions.client.acls import create_request, delete_request
+from partitions.client.configs import ConfigOwnerType
 from partitions.copy.backup.planned_points import RestoreSelection
 from partitions.copy.backup.restore import BackupRestore, RestoreOptions
 from partitions.copy.cluster import describing, security
@@ -97,6 +99,23 @@ def test_a_dry_run_foresees_refusals_and_changes_nothing(site):
         assert restore.written.acls == GOOD_ACLS
         here = await describing.describe_cluster(site.new, lambda name: True, with_users=False)
         assert not (here.acls or here.quotas or here.topics or "log.retention.ms" in here.settings)
+
+    site.run(story())
+
+
+def test_a_dry_run_accepts_dead_letters_under_the_prefix_that_it_would_restore(site):
+    async def story():
+        await configs.alter(site.old, ConfigOwnerType.BROKER, {"": {DEAD_LETTER_PREFIX: "dead-"}})
+        await site.sleep(SECOND_US)
+        await configs.alter(site.old, ConfigOwnerType.GROUP, {"q": {DEAD_LETTERS: "dead-q"}})
+        await site.sleep(SECOND_US)
+        await site.backup()
+        process = site.process()
+        client = process.client(site.target)
+        restore = BackupRestore(process.repository, client, RestoreSelection(), RestoreOptions())
+        await restore.prepare()
+        await restore.validate()
+        assert restore.differences == [] == (await site.restore()).differences
 
     site.run(story())
 

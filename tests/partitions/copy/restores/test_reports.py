@@ -323,6 +323,21 @@ def test_a_time_has_the_schemas_that_a_fresh_copy_has_lost(deleted, chosen):
     tell(story)
 
 
+def test_a_later_schema_that_the_source_still_has_is_not_named_as_restored():
+    async def story(site):
+        await site.topic("t")
+        await site.backup()
+        time_ms = await moment(site)
+        await site.register("t-value", 1, 1, '"int"')
+        await site.backup()
+        await topics.delete(site.old, "t")
+        for cluster, count in (site.source, 0), (site.target, 1):
+            done = await site.restore(into=cluster, time_ms=time_ms, topics={"t": None})
+            assert [each.kind for each in done.findings].count(FindingKind.SCHEMA_ADDED) == count
+
+    tell(story)
+
+
 @pytest.mark.parametrize(
     ("chosen", "subjects"), [({}, ["other-value", "t-value"]), ({"t": "new"}, ["new-value"])]
 )
