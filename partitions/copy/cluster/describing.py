@@ -103,6 +103,7 @@ async def describe_cluster(
     with_users: bool,
     finder: RegistryFinder | None = None,
     known: Iterable[CopiedGroup] = (),
+    saved: Iterable[CopiedGroup] = (),
     waits_for_groups: bool = True,
     phase: Phase | None = None,
     role: str = "source",
@@ -111,6 +112,7 @@ async def describe_cluster(
 
     A caller that describes repeatedly should reuse one `finder`, and pass the groups of the last
     description as `known`. If that had missing groups, it need not wait for them again.
+    For `saved`, see `group_positions`.
     `role` is the word for the cluster in the names of the steps in `phase`.
     """
     phase = phase or Phase()
@@ -119,7 +121,7 @@ async def describe_cluster(
     # end of the schemas last. Each then only refers to data that lies within the ends which are
     # read after it.
     before, positions, denied, missing = await group_positions(
-        client, known, waits=waits_for_groups, phase=phase
+        client, known, saved=saved, waits=waits_for_groups, phase=phase
     )
     phase.begin(f"reading the {role}'s topics")
     registry = await (finder or RegistryFinder(client)).name(before)
@@ -466,6 +468,7 @@ async def group_positions(
     known: Iterable[CopiedGroup] = (),
     stable_in: Sequence[TopicPartition] = (),
     *,
+    saved: Iterable[CopiedGroup] = (),
     waits: bool = True,
     phase: Phase | None = None,
 ) -> GroupPositions:
@@ -473,21 +476,14 @@ async def group_positions(
     `waits`, the coordinators have the client's timeout for that.
 
     The `known` groups are requested even if they are not listed, because Kafka lists only some
-    groups while its coordinators start, and reports no error.
+    groups while its coordinators start, and reports no error. So are the `saved` groups of an
+    earlier process, but without a message if that is denied: a deleted group's ACLs often go too.
     """
     brief = client.retrying_briefly(BRIEF_RETRY_S)
-    try:
-        before, listed = await (client if waits else brief).retrying(partial(_all_groups, client))
-        is_complete = True
-    except ClientError as error:
-        if not error.retriable:
-            raise
-        before = await latest_metadata(client)
-        addresses = {each.node_id: Address(each.host, each.port) for each in before.brokers}
-        listed, _ = await descriptions.groups_of_brokers(client, addresses)
-        is_complete = False
-    kinds = {group.name: group.is_share for group in known if group.offsets}
-    kinds |= {each.group: each.type == descriptions.GroupProtocol.SHARE for each in listed}
+    before, listed, is_complete = await _listed_groups(client, client if waits else brief)
+    seen = {group.name: group.is_share for group in known if group.offsets}
+    seen |= {each.group: each.type == descriptions.GroupProtocol.SHARE for each in listed}
+    kinds = {group.name: group.is_share for group in saved if group.offsets} | seen
     found: _Positions = {}
     denied: list[str] = []
     missing: list[str] = []
@@ -502,7 +498,10 @@ async def group_positions(
                 if own:
                     found[key] = own
             elif own.code in _DENIED:
-                denied.append(f"this user may not read the group {key[0]}: it needs DESCRIBE on it")
+                if key[0] in seen:
+                    denied.append(
+                        f"this user may not read the group {key[0]}: it needs DESCRIBE on it"
+                    )
             elif own.retriable:
                 missing.append(key[0])
                 is_complete = False
@@ -570,22 +569,49 @@ async def _start_offsets(
     }
 
 
+async def _listed_groups(
+    client: Client, retrying: Client
+) -> tuple[wire.metadata.MetadataResponse, list[descriptions.ListedGroupSummary], bool]:
+    """Return the cluster's metadata, the groups that are listed after it, and whether those are
+    all. The coordinators have the timeout of `retrying`.
+
+    A cluster that does not even tell its metadata is not waited for again.
+    """
+    before: wire.metadata.MetadataResponse | None = None
+
+    async def attempt() -> list[descriptions.ListedGroupSummary]:
+        nonlocal before
+        before = None
+        before = await latest_metadata(client)
+        return await _all_groups(client, before)
+
+    try:
+        listed = await retrying.retrying(attempt)
+    except ClientError as error:
+        if before is None or not error.retriable:
+            raise
+        addresses = {each.node_id: Address(each.host, each.port) for each in before.brokers}
+        listed, _ = await descriptions.groups_of_brokers(client, addresses)
+        return before, listed, False
+    assert before is not None
+    return before, listed, True
+
+
 async def _all_groups(
-    client: Client,
-) -> tuple[wire.metadata.MetadataResponse, list[descriptions.ListedGroupSummary]]:
-    """Make one attempt to list all groups, and return them after the metadata from before.
+    client: Client, before: wire.metadata.MetadataResponse
+) -> list[descriptions.ListedGroupSummary]:
+    """Make one attempt to list all groups of the cluster whose latest metadata is `before`.
 
     A broker does not list the groups of a coordinator that is moving to it. So this raises a
     retriable error unless all coordinators stayed in place during the listing.
     """
-    before = await latest_metadata(client)
     listed = await descriptions.list_all_groups(client, before)
     coordinators = _coordinators(before)
     live = {broker.node_id for broker in before.brokers}
     is_settled = coordinators == _coordinators(await latest_metadata(client))
     if not is_settled or any(node not in live for node, _, _ in coordinators):
         raise ClientError.of(ErrorCode.COORDINATOR_NOT_AVAILABLE, "some groups have no coordinator")
-    return before, listed
+    return listed
 
 
 def _coordinators(metadata: wire.metadata.MetadataResponse) -> list[tuple[int, int, int]]:

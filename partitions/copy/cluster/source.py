@@ -8,7 +8,7 @@ the leader epochs.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import Final
 
@@ -90,6 +90,7 @@ class ClusterSource:
         self._users = users
         self._topics: dict[str, SourceTopic] = {}
         self._groups: dict[str, CopiedGroup] = {}
+        self._saved_groups: Collection[CopiedGroup] = ()
         self._lacks_groups = False
         self._finder = RegistryFinder(client)
         self._sees_all_groups = False
@@ -98,10 +99,10 @@ class ClusterSource:
         The result only holds for one connection to the leader, so each entry has that connection,
         the copy's generation (number) and its end offset."""
 
-    def expect(self, groups: Iterable[CopiedGroup]) -> None:
+    def expect(self, groups: Collection[CopiedGroup]) -> None:
         """Ask for these groups by name in the next description, so that they only count as deleted
         if their coordinators say so."""
-        self._groups |= {group.name: group for group in groups if group.offsets}
+        self._saved_groups = groups
 
     async def describe(self) -> ClusterDescription:
         """Describe the cluster's current topics, groups, settings, ACLs, quotas and users."""
@@ -111,12 +112,13 @@ class ClusterSource:
             with_users=self._users,
             finder=self._finder,
             known=self._groups.values(),
+            saved=self._saved_groups,
             waits_for_groups=not self._lacks_groups,
             phase=self.phase,
         )
         missing = set(found.missing_groups or ())
         self._groups = {name: group for name, group in self._groups.items() if name in missing}
-        self.expect(found.groups)
+        self._groups |= {group.name: group for group in found.groups if group.offsets}
         self._lacks_groups = found.missing_groups is not None
         self._sees_all_groups = HIDDEN_GROUPS not in found.omitted
         self._topics = {topic.id: topic for topic in found.topics}
@@ -197,16 +199,23 @@ class ClusterSource:
         The groups' offsets are fetched again, because an application commits just before it deletes
         records. The offsets from the start of this round of copying would be too old. They must be
         stable, because Kafka Streams may purge before its transaction's markers are written.
+
+        While a coordinator's groups are missing, a purge cannot be told from a loss. The partitions
+        are then UNAVAILABLE, and a later round decides.
         """
         overtaken = {
             topic_partition: cause
             for topic_partition, cause in read.items()
             if isinstance(cause, CopyFaultCause) and cause.kind is CopyFaultKind.OVERTAKEN
         }
-        if not overtaken or not self._sees_all_groups or self._lacks_groups:
+        if not overtaken or not self._sees_all_groups:
             return {}
+        if self._lacks_groups:
+            return {partition: _undecided(cause) for partition, cause in overtaken.items()}
         stable_in = [self._partition(each) for each in overtaken]
         groups, found = await group_positions(self._client, self._groups.values(), stable_in), {}
+        if groups.missing is not None:
+            return {partition: _undecided(cause) for partition, cause in overtaken.items()}
         for topic_partition, (_, start, end, _) in overtaken.items():
             partition = self._partition(topic_partition)
             readers = {
@@ -467,6 +476,14 @@ class ClusterSource:
         return TopicPartition(
             self._topics[topic_partition.topic_id].name, topic_partition.partition
         )
+
+
+def _undecided(overtaken: CopyFaultCause) -> CopyFaultCause:
+    text = (
+        f"the source has deleted {offsets_text(overtaken.start, overtaken.end)}; the copy goes on "
+        "when all coordinators can say whether their groups had read that far"
+    )
+    return CopyFaultCause(CopyFaultKind.UNAVAILABLE, overtaken.start, -1, text)
 
 
 def _unchecked(at: CopyPosition, error: ClientError | KafkaError) -> CopyFaultCause:

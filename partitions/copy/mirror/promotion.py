@@ -13,7 +13,7 @@ from partitions.client.groups import descriptions
 from partitions.copy.batches import read_chunk
 from partitions.copy.cluster import copy_states, delay_topics
 from partitions.copy.cluster.copy_states import CopyState
-from partitions.copy.cluster.describing import describe_cluster
+from partitions.copy.cluster.describing import describe_cluster, group_positions
 from partitions.copy.continuity import diverged, have_same_end
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.opening import Opening, delay_topic_obstacles, split_delay_topics
@@ -30,6 +30,7 @@ from partitions.copy.model import (
     ClusterDescription,
     CopyError,
     SourceTopic,
+    missing_groups_fault,
 )
 from partitions.copy.phases import Phase, for_each
 from partitions.errors import KafkaError
@@ -144,6 +145,7 @@ class Promotion:
         if source is None:
             raise CopyError("the source cluster is unknown: its address is not given")
         give_up_s = self._network.now_s() + wait_s
+        await self._wait_for_coordinators(source, give_up_s)
         before = await describe_cluster(source, self._wanted, with_users=False, phase=self._phase)
         names = {
             topic.name
@@ -180,6 +182,22 @@ class Promotion:
             if not obstacles or is_lasting or self._network.now_s() >= give_up_s:
                 return outcome
             before, self._waits_for = now.description, obstacles[0]
+
+    async def _wait_for_coordinators(self, source: Client, give_up_s: float) -> None:
+        """Raise ClientError unless all coordinators of the source answer before `give_up_s`.
+
+        A source that lacks one has often lost its majority. Each step of a copy and a comparison
+        would then take a whole timeout, while the clients are stopped.
+        """
+        while True:
+            self._phase.begin("reading the source's groups")
+            groups = await group_positions(source, phase=self._phase)
+            if groups.missing is None or self._network.now_s() >= give_up_s:
+                break
+            self._waits_for = missing_groups_fault(groups.missing).text
+            await self._network.sleep(QUIET_S)
+        groups.complete()
+        self._waits_for = ""
 
     async def _is_split(self, now: MirrorStatus) -> bool:
         """Return whether the user has selected a delay topic for promotion without the topic that

@@ -388,7 +388,7 @@ MUTANTS = [
         (True,),
     ),
     (groups.surplus, "CopyVerdict.DIFFERENT", "CopyVerdict.NOTICE", "a_partial", (False,)),
-    (describing.group_positions, "kinds |=", "kinds =", "a_partial", (False,)),
+    (describing.group_positions, "seen |=", "seen =", "a_partial", (False,)),
 ]
 
 

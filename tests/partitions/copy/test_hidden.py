@@ -6,6 +6,7 @@ import pytest
 
 from partitions import wire
 from partitions.client import CONTROLLER, TopicPartition, offsets, topics
+from partitions.client.groups import descriptions
 from partitions.copy.backup import pruning
 from partitions.copy.cluster import describing
 from partitions.copy.comparison import compare
@@ -68,6 +69,15 @@ def test_a_backup_keeps_a_topic_that_has_become_hidden(site):
     site.run(show(site, site.old))
     done = site.run(site.backup())
     assert (done.faults, done.bytes) == ([], 0)
+
+
+def test_a_backup_forgets_a_group_that_was_deleted_with_its_permission(site):
+    site.run(offsets.commit(site.old, "t", {PLACE: 1}))
+    site.run(site.backup())
+    site.run(descriptions.delete(site.old, ["t"]))
+    site.run(hide(site, resource_type=3))
+    description = site.run(site.backup()).description
+    assert ([each.name for each in description.groups], description.denied) == (["g"], [])
 
 
 def test_a_mirror_counts_a_hidden_topic_as_stopped_until_it_is_shown(site):

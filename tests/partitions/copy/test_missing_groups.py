@@ -12,15 +12,16 @@ from partitions.client.groups import descriptions
 from partitions.coordinators.groups.coordinator import GroupCoordinator
 from partitions.coordinators.runtime import coordinators
 from partitions.coordinators.runtime.state import BadRecord
-from partitions.copy.backup import points
+from partitions.copy.backup import points, verification
 from partitions.copy.cluster import describing
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.findings import FindingKind
-from partitions.copy.model import missing_groups_fault
+from partitions.copy.mirror.promotion import Promotion
+from partitions.copy.model import CopyFaultKind, missing_groups_fault
 from partitions.copy.phases import for_each
 from partitions.internal_topics import CONSUMER_OFFSETS
 from tests.partitions.copy.kit import SECOND_US, committed, mutate, pause, values
-from tests.partitions.copy.pair import PLACE, Pair
+from tests.partitions.copy.pair import PLACE, Pair, everything
 
 FAULT = missing_groups_fault(["g"])
 UNNAMED = missing_groups_fault([])
@@ -116,8 +117,45 @@ def test_a_mirror_goes_on_and_is_only_promoted_by_force():
         assert pair.run(pair.new_mirror().cycle()).faults == [UNNAMED]
         assert pair.run(values(pair.new, "t"))[-1] == b"e"
         assert [pair.run(committed(pair.new, group))[PLACE] for group in "bg"] == [4, 2]
-        assert pair.promote().obstacles == [str(UNNAMED)] and not pair.is_open()
-        assert pair.promote(force=True).obstacles == [str(UNNAMED)] and pair.is_open()
+        with pytest.raises(ClientError, match="a coordinator has failed"):
+            pair.promote()
+        assert not pair.is_open()
+        began_ms = pair.now_ms()
+        assert UNNAMED.text in pair.promote(force=True).obstacles[0] and pair.is_open()
+        assert pair.now_ms() - began_ms < 9000, "simulated time: it waits for one timeout of 6 s"
+
+
+def test_a_promotion_waits_for_a_coordinator():
+    pair = two_coordinators()
+    with failing(pair, pair.source):
+        promotion = pair.source.spawn(Promotion(*pair.clients(), everything).run(60))
+        pair.run(pause(pair.old, 8))
+    pair.run(pause(pair.old, 10))
+    assert promotion.value.is_open and promotion.value.obstacles == []
+
+
+def test_a_purge_during_the_outage_is_judged_after_it():
+    pair = two_coordinators()
+    pair.run(pair.backup())
+    pair.run(pair.write("t", b"e", b"f"))
+    pair.commit(5)
+    pair.run(pair.old.delete_records("t", 0, 5))
+    with failing(pair, pair.source):
+        for done in pair.run(pair.mirror.cycle()), pair.run(pair.backup()):
+            assert [each.kind for each in done.faults] == [CopyFaultKind.UNAVAILABLE] * 2
+    for done in pair.run(pair.mirror.cycle()), pair.run(pair.backup()):
+        assert done.faults == [] and "purged offset 4" in done.notices[0]
+    assert pair.run(values(pair.new, "t")) == [b"f"]
+    assert pair.run(verification.verify(pair.process().repository)).faults == []
+
+
+def test_a_source_that_is_down_is_waited_for_once():
+    pair = two_coordinators()
+    pair.run(pair.source.brokers[1].stop())
+    (source, _), began_ms = pair.clients(), pair.now_ms()
+    with pytest.raises(ClientError):
+        pair.run(describing.group_positions(source))
+    assert pair.now_ms() - began_ms < 1500 * source.retry.timeout_s, "simulated time"
 
 
 def test_a_failed_coordinator_of_the_target_holds_back_no_other_group(monkeypatch):
