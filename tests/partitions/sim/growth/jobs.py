@@ -9,6 +9,7 @@ from partitions.broker.operations import sources_of
 from partitions.ops.collector import prepare, scrape
 from partitions.ops.requests import RequestCounters
 from partitions.ops.sources import ConnectionStatistics
+from partitions.replicas.preferred_leaders import MORE_US
 from partitions.testing.tasks import Promise
 from partitions.wire import ApiKey, incremental_alter_configs
 from raftlog.boundary import PeriodicTask
@@ -26,6 +27,15 @@ from tests.partitions.sim.growth.requests import (
 
 QUIET_US = 20_000
 QUIET_LINES = 3_000
+COMMIT_NOTICE_US = 250_000
+"""Followers have learnt of a commit after this time, from their leader's next heartbeat."""
+LATE_WORK_US = {
+    "PRODUCE": COMMIT_NOTICE_US,
+    "DELETE_RECORDS": COMMIT_NOTICE_US,
+    "END_TXN": COMMIT_NOTICE_US,
+    "duty preferred leaders (_check)": 2 * MORE_US,
+}
+"""The jobs that go on after a pause. Without waiting for that, it would count as the next job's."""
 
 
 async def until_quiet(cluster):
@@ -127,8 +137,20 @@ async def load_coordinators(cluster):
     await until_quiet(cluster)
 
 
+async def with_late_work(cluster, work, delay_us):
+    await work
+    await cluster.sleep(delay_us)
+    await until_quiet(cluster)
+
+
 def jobs(cluster):
     """Yield the name and the coroutine of each job, which has to run before the next is made."""
+    for name, work in _jobs(cluster):
+        delay_us = LATE_WORK_US.get(name)
+        yield name, with_late_work(cluster, work, delay_us) if delay_us else work
+
+
+def _jobs(cluster):
     cluster.run(fill(cluster))
     for key, widen in WIDEST.items():
         yield key.name, ask(cluster, key, widen)
