@@ -41,6 +41,9 @@ class FeatureCluster(MeteredCluster):
         self.queues = [f"jobs-{n}" for n in range(size)]
         self.dead_letters = [f"dlq.{name}" for name in [*self.queues, "wide"]]
         self.admin = self.client()
+        # Like a command, it bounds its requests in flight. A real broker also yields after
+        # `SLICE_US`, but the simulated clock stands still within a step.
+        self.admin.network.sends_at_once = False
         self.admin.timeout_s = 30
         self.workers = {name: self.client() for name in self.queues}
 

@@ -8,6 +8,7 @@ from functools import partial
 import pytest
 
 from partitions.api.discovery import metadata
+from partitions.client import pipeline
 from partitions.delays import starts
 from partitions.ops import tiering
 from partitions.testing.logs import quiet_logs
@@ -34,6 +35,7 @@ SLICES = [
     (states, "AT_ONCE"),
     (delays, "TOPICS_PER_REQUEST"),
     (lookup, "_SETTINGS_AT_ONCE"),
+    (pipeline, "IN_FLIGHT_MAX"),
 ]
 """These are made so small that both clusters fill them."""
 OTHER_SLICES = {
