@@ -5,9 +5,9 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Container, Coroutine, Iterable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from copy import copy
 from dataclasses import replace
 from functools import partial
@@ -53,6 +53,10 @@ one for each topic, instead of an exception. Only the codes that the retry polic
 treated as failures."""
 _BROKEN: Final = (OSError, wire.MalformedFrame, ClientError)
 _RETRIABLE: Final = frozenset(code for code in ErrorCode if code.retriable)
+_BREAKS_UNTIL_ALONE: Final = 2
+"""Once a request has lost this many connections to a broker, no requests to that broker overlap
+until its retries end. Requests that fail together are retried together, so they would otherwise
+break each new connection in the same way. One break is usually a restart."""
 _KEYS_MAX: Final = 5000
 """One FindCoordinator request has at most this many keys."""
 _METADATA_VERSIONS: Final = range(4, 14)
@@ -88,6 +92,8 @@ class Client:
         self._connections: dict[Address, ClientConnection] = {}
         self._offered: dict[ClientConnection, dict[int, range]] = {}
         """The versions that each connection's broker supports, by API key."""
+        self._without_overlap: list[Address] = []
+        """Has a broker once for each running retry that has reached `_BREAKS_UNTIL_ALONE` there."""
         self._has_connected = False
         self._brokers_forward = True
         """While this is True, requests for the controller are sent to any broker, which forwards
@@ -170,18 +176,25 @@ class Client:
         retry, network = self.retry, self.network
         deadline_s = network.now_s() + retry.timeout_s
         unknown = False
-        while True:
-            try:
-                return await attempt()
-            except ClientError as error:
-                unknown = error.unknown = unknown or error.unknown
-                if not self._may_retry(error) or (unknown and not idempotent):
-                    raise
-                await network.sleep(retry.backoff_s)
-                if network.now_s() >= deadline_s:
-                    raise
-                if not error.causes:  # else it is the turn of another one already
-                    self.routes.rotate()
+        breaks = Counter[Address]()
+        with ExitStack() as at_end:
+            while True:
+                try:
+                    return await attempt()
+                except ClientError as error:
+                    unknown = error.unknown = unknown or error.unknown
+                    if not self._may_retry(error) or (unknown and not idempotent):
+                        raise
+                    for address in _without_response(error):
+                        breaks[address] += 1
+                        if breaks[address] == _BREAKS_UNTIL_ALONE:
+                            self._without_overlap.append(address)
+                            at_end.callback(self._without_overlap.remove, address)
+                    await network.sleep(retry.backoff_s)
+                    if network.now_s() >= deadline_s:
+                        raise
+                    if not error.causes:  # else it is the turn of another one already
+                        self.routes.rotate()
 
     def _may_retry(self, error: ClientError) -> bool:
         retry = self.retry
@@ -265,6 +278,7 @@ class Client:
         key = request.API_KEY
         chosen = await self._version(address, key, version, timeout_s)
         connection = await self._connect(address, timeout_s)
+        alone = alone or address in self._without_overlap
         try:
             return await connection.request(request, chosen, timeout_s + wait_s, alone)
         except _BROKEN as broken:
@@ -583,6 +597,12 @@ class Client:
 
 def _ranges(response: wire.api_versions.ApiVersionsResponse) -> dict[int, range]:
     return {api.api_key: range(api.min_version, api.max_version + 1) for api in response.api_keys}
+
+
+def _without_response(error: ClientError) -> list[Address]:
+    """Return the brokers whose open connections have ended before the response."""
+    tried = error.causes or (error,)
+    return [e.address for e in tried if e.address and e.failure is FailureStage.NO_RESPONSE]
 
 
 async def _caught(work: Awaitable[T]) -> T | ClientError:

@@ -44,6 +44,8 @@ class Cluster:
         self.leaders = {0: (2, 5)}
         """Node and epoch, by partition of `words`."""
         self.sent: list[tuple[int, ApiKey, int]] = []
+        self.alone: list[bool] = []
+        """For each request, whether it had to be the only one in flight."""
 
     def connection(self, address: Address) -> Connection:
         return Connection(self, address)
@@ -100,6 +102,7 @@ class Connection:
     async def request(self, request: Any, version: int, timeout_s: float, alone: bool) -> Any:
         assert not self.is_closed
         self._cluster.sent.append((self._address.port, request.API_KEY, version))
+        self._cluster.alone.append(alone)
         return self._cluster.respond(self._address.port, request)
 
     def close(self) -> None:
@@ -212,6 +215,30 @@ def test_a_cluster_that_was_reached_is_waited_for_until_the_timeout() -> None:
     cluster.down = dict.fromkeys(BROKERS, ConnectionRefusedError("refused"))
     assert len(error_of(client.brokers()).causes) == 3
     assert cluster.time_s == 2
+
+
+def test_a_request_goes_alone_after_its_second_broken_connection() -> None:
+    cluster, client = made()
+    busy = wire.list_groups.ListGroupsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+    done = wire.list_groups.ListGroupsResponse()
+    cluster.script[ApiKey.LIST_GROUPS] = [busy, busy, OSError(), OSError(), busy, done]
+    for _ in range(2):
+        run(client.request(ONE, list_groups(), version=0))
+    assert cluster.alone == [False, False, False, False, True, True, False]
+
+
+def test_only_requests_to_the_same_broker_go_alone_until_the_retries_end() -> None:
+    cluster, client = made(RetryPolicy(1.5, backoff_s=0.5))
+
+    async def attempt() -> None:
+        await client.send(TWO, list_groups(), version=0)
+        await client.send(ONE, wire.describe_groups.DescribeGroupsRequest(), version=0)
+
+    cluster.script[ApiKey.DESCRIBE_GROUPS] = [OSError()]
+    error_of(client.retrying(attempt))
+    run(client.request(ONE, list_groups(), version=0))
+    assert cluster.alone == [False] * 5 + [True, False]
+    assert cluster.time_s == 1.5
 
 
 def test_a_refused_authentication_is_not_retried() -> None:

@@ -15,6 +15,7 @@ import trustme
 
 from partitions import wire
 from partitions.client import NO_RETRY, Client
+from partitions.client.errors import results
 from partitions.client.pipeline import (
     IN_FLIGHT_BYTES_MAX,
     IN_FLIGHT_MAX,
@@ -26,6 +27,8 @@ from partitions.client.retry import may_overlap
 from partitions.client.security import Security
 from partitions.client.sockets import Sockets, run
 from partitions.client.trio_sockets import TrioSockets
+from partitions.testing import SimCluster
+from partitions.testing.command import SimCommand
 from tests.partitions.client.kit import PATIENCE_S, server
 
 READ = wire.describe_groups.DescribeGroupsRequest(groups=["g"])
@@ -234,6 +237,17 @@ async def test_a_write_that_is_not_safe_to_repeat_is_sent_alone():
         await client.connect(address)
         found = await client.gather({n: client.send(address, WRITE, version=0) for n in range(3)})
     assert sorted(each.unknown for each in found.values()) == [False, False, True]
+
+
+def test_requests_that_fail_together_do_not_break_each_new_connection():
+    cluster = SimCluster(1, 1)
+    cluster.start()
+    cluster.run(cluster.all_alive())
+    client = SimCommand(cluster).client(cluster)
+    client.network.break_chance = 1
+    found = cluster.run(client.gather({n: client.brokers() for n in range(30)}))
+    assert len(results(found)) == 30
+    assert client.network.breaks == 2
 
 
 async def test_a_request_that_is_cancelled_amid_its_frame_harms_no_other():
