@@ -45,6 +45,8 @@ from partitions.tools.errors import Denied, Failed, Invalid, Terminated
 EMPTY_S = 1.0
 """With --until-end, a worker that has been idle for this many seconds asks the brokers whether the
 queue is empty, and repeats that at the same interval."""
+UNUSED_S = 60.0
+"""After this many seconds without a question, a worker connects anew for the next one."""
 
 
 @click.command(
@@ -105,13 +107,14 @@ def work(
     with connected(long_running(target)) as client:
         complete(greet(client))
         queue, is_hidden = complete(_find(client, name))
-        deliveries_max = DeliveriesMax(queue.group, client, is_hidden=is_hidden).ask
+        kept = KeptClient(client)
+        deliveries_max = DeliveriesMax(queue.group, kept, is_hidden=is_hidden).ask
         with closing(ProcessMarkers()) as markers, on_ending_signals(interrupts.receive):
             runner = CommandRunner(command, deliveries_max, locks.left, markers.reaped)
             member = ShareConsumer(client, queue.group, str(uuid4()), queue.topic, Failures().tell)
             try:
                 counts = run_worker(
-                    queue, member, runner, locks, parallel, until_end, interrupts, client
+                    queue, member, runner, locks, parallel, until_end, interrupts, kept
                 )
             except ClientError as error:
                 raise failure(error, f"group {queue.group!r}") from error
@@ -170,7 +173,7 @@ def run_worker(
     parallel: int,
     until_end: bool,
     interrupts: Signals,
-    client: Client,
+    client: KeptClient,
 ) -> Counter[int]:
     """Process messages until a signal arrives, or with `until_end` until the queue is empty.
 
@@ -224,17 +227,33 @@ class Failures:
             note(f"quorate: {told(error)}; trying again")
 
 
+class KeptClient:
+    """Keeps the connections for a worker's questions, but not through a long pause. A firewall may
+    have dropped them silently by then, and the question would wait for a whole timeout."""
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._used_s = client.network.now_s()
+
+    def get(self) -> Client:
+        """Return the client for one question."""
+        before_s, self._used_s = self._used_s, self._client.network.now_s()
+        if self._used_s - before_s > UNUSED_S:
+            self._client.close()
+        return self._client
+
+
 class DeliveriesMax:
     """Reads the group's share.delivery.count.limit, which may change while a worker runs."""
 
-    def __init__(self, group: str, client: Client, *, is_hidden: bool = False) -> None:
+    def __init__(self, group: str, client: KeptClient, *, is_hidden: bool = False) -> None:
         self._group = group
         self._client = client
         self._last = None if is_hidden else self._read()
 
     def _read(self) -> int | None:
         try:
-            settings = complete(settings_of(self._client, self._group))
+            settings = complete(settings_of(self._client.get(), self._group))
         except Denied:
             return None
         limit = settings["share.delivery.count.limit"]["value"]
@@ -257,7 +276,7 @@ class AllDone:
     """Checks for --until-end whether a queue is empty, at most once a second while the worker is
     idle."""
 
-    def __init__(self, queue: ShareQueue, worker: QueueWorker, client: Client) -> None:
+    def __init__(self, queue: ShareQueue, worker: QueueWorker, client: KeptClient) -> None:
         self._queue = queue
         self._worker = worker
         self._client = client
@@ -269,7 +288,7 @@ class AllDone:
         if self._worker.idle_s < EMPTY_S or time.monotonic() < self._next_s:
             return False
         try:
-            found = complete(offsets(self._client, self._queue))
+            found = complete(offsets(self._client.get(), self._queue))
         except (ClientError, Failed):
             return False  # brokers fail and come back, and the member says so
         finally:

@@ -196,6 +196,26 @@ def test_a_worker_logs_in_neither_for_a_failed_job_nor_to_look_for_the_end(site_
     site.admin("queue work q0 --until-end -- false")
 
 
+def test_a_worker_drops_connections_that_a_firewall_may_have_forgotten(site_of, monkeypatch):
+    def run_worker(queue, member, runner, *others):
+        client = member._cluster
+        look = queue_work.AllDone(queue, SimpleNamespace(idle_s=60), others[-1]).look
+        for question, pause_s, is_kept in (
+            (runner._deliveries_max, 1, True),
+            (runner._deliveries_max, 61, False),
+            (look, 61, False),
+        ):
+            (connection,) = client._connections.values()
+            site.run(site.client.network.sleep(pause_s))
+            question()
+            assert connection.is_closed is not is_kept
+        return Counter()
+
+    site = site_of(1)
+    monkeypatch.setattr(queue_work, "run_worker", run_worker)
+    site.admin("queue work q0 --until-end -- false")
+
+
 def round_trips_of_copies(site):
     """Back the site up, restore it and mirror it. Both clusters are far from each process."""
     restored, standby = [site.cluster.neighbour([node], SETTINGS) for node in (11, 21)]
