@@ -327,9 +327,11 @@ def nobody_responds(errors: Sequence[ClientError], address_option: str = "--boot
         e for e in errors if e.failure in (FailureStage.SETTINGS, FailureStage.ERROR_CODE)
     ]:
         return type_of(responded[0].code)(f"no broker can be queried: {reasons}")
+    is_silent = any(each.failure is FailureStage.NO_RESPONSE for each in errors)
     if without_token := [each for each in errors if each.lacks_token]:
-        return Unreachable(f"cannot log in: {without_token[0].reason}", WHY_NO_TOKEN)
-    if any(each.failure is FailureStage.NO_RESPONSE for each in errors):
+        kind = TimedOut if is_silent else Unreachable
+        return kind(f"cannot log in: {without_token[0].reason}", WHY_NO_TOKEN)
+    if is_silent:
         return TimedOut(f"connected, but no broker responds: {reasons}", f"one {WHY_SILENT}")
     return Unreachable(
         f"cannot reach the cluster: {reasons}", f"is it running, and is {address_option} right?"
