@@ -146,4 +146,5 @@ def test_the_advice_of_a_restore_does_not_change_the_default_cluster(tmp_path):
         desk(f"backup create {url}")
         typed = f"--bootstrap {desk.variables['QUORATE_BOOTSTRAP']} -X client.id=secret"
         said = desk(f"backup restore {url} --topic t=u {typed}", code=7).stderr
-    assert f"retention.ms=3600000 {typed.partition(' -X')[0]}`" in said and "secret" not in said
+    target = f"{typed.partition(' -X')[0]} --client-config {desk.configs['admin']}"
+    assert f"retention.ms=3600000 {target}`" in said and "secret" not in said

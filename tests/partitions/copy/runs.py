@@ -208,6 +208,10 @@ class Run:
             await task
         await self.site.sleep(7 * SECOND_US)
 
+    def has_open_transaction(self):
+        replicas = self.site.source.replicas("txn", 0).values()
+        return any(each.last_stable_offset < each.high_watermark for each in replicas)
+
     async def main(self):
         site = self.site
         for name, partitions in PARTITIONS.items():
@@ -220,6 +224,8 @@ class Run:
         self.failing = site.source
         more = [(self.check_target, 1)] if self.is_mirror else [(self.copy, 4), (self.prune, 2)]
         await self.storm((self.copy, 0.3), *more, others=self.load())
+        while self.has_open_transaction():  # its timeout may take longer after a failover
+            await site.sleep(SECOND_US)
         await topics.grow(site.old, "txn", 2)
         await site.write("txn", b"True", partition=1)
         await (self.end_mirror() if self.is_mirror else self.restore())
