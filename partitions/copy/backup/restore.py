@@ -258,6 +258,12 @@ class BackupRestore:
         # `copy` adds these first, so the restoring user's existing password is no difference.
         others = [each for each in planned.users if each not in self._further_credentials]
         await self.target.validate(replace(planned, users=others))
+        # A secured cluster has its administrator already. If that were a difference, no dry run
+        # there could succeed.
+        found = self.target.differences
+        for key, finding in found.items():
+            if finding.kind is FindingKind.VALUE_KEPT:
+                found[key] = finding._replace(is_difference=False)
 
     async def copy(self) -> list[CopyFault]:
         """Write the schemas, records, group offsets and everything else, and compare the result
