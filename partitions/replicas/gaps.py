@@ -11,7 +11,7 @@ from raftlog.types import Buffer
 
 GAPS_MAX: Final = 64
 """A replica remembers this many gaps. A reader needs one, while it passes it or waits at it."""
-PASSING_BYTES: Final = threshold(128 * 1024, tiny=(200,))
+PASSING_BYTES = threshold(128 * 1024, tiny=(200,))
 """A long gap is read in steps of at least this size, however low the reader's limit is."""
 
 
