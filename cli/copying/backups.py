@@ -246,8 +246,8 @@ async def topics(location: BackupLocation, on_damage: Callable[[str], None]) -> 
     newest: RecoveryPoint | BackupDamaged | None
     newest = await history.point_or_damage(repository, (await history.point_keys(repository, 1))[0])
     if isinstance(newest, BackupDamaged):
-        keys = await history.point_keys(repository)
-        _, newest = await history.last_intact(repository, keys, len(keys) - 1, on_damage)
+        backup = history.RecoveryPoints(repository, await history.point_keys(repository))
+        newest = await backup.first_intact(reversed(range(len(backup.keys))), on_damage)
     if newest is None:
         raise BackupDamaged("no recovery point can be read")
     oldest = (await DecisionLog(repository).read()).oldest_point

@@ -16,7 +16,7 @@ from metadata.settings import TOPIC_CONFIGS
 from partitions.copy import entries
 from partitions.copy.backup.loss_warnings import offsets_of
 from partitions.copy.backup.plan import Interval, RestorePlan
-from partitions.copy.backup.planned_groups import to_earliest
+from partitions.copy.backup.planned_groups import offsets_in, to_earliest
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.stored_copies import StoredCopy
 from partitions.copy.findings import (
@@ -235,10 +235,6 @@ def _paired(
         yield earlier.get(name, absent), later.get(name, absent), restored.get(name, absent)
 
 
-def _offsets_in(group: CopiedGroup, ids: Collection[str]) -> _Offsets:
-    return {SourcePartition(e.topic_id, e.partition): e for e in group.offsets if e.topic_id in ids}
-
-
 def of_offsets(
     before: ClusterDescription,
     after: ClusterDescription,
@@ -248,25 +244,30 @@ def of_offsets(
 ) -> Iterator[CopyFinding]:
     """Compare the offsets of groups in the restored `topics`. `groups` are the restored ones.
 
-    The `known` groups are not new, even if `before` is so old that it lacks them.
+    Between the points, a group may have changed its type, started to read a partition, gone back in
+    one, or lost its offsets. The `known` groups are not new, even if `before` is so old that it
+    lacks them.
     """
     ids = topics.keys() & {topic.id for topic in after.topics}
     spans = {at: span for topic_id in ids for at, span in topics[topic_id].spans() if span}
+    # In a partition that is restored without records, a group can neither skip nor repeat any.
     filled = {at: span for at, span in spans.items() if span.start < span.end}
     # A group that reads only what the earlier point could not see looks like a new one there.
     unseen = {topic.id for topic in after.topics} if before.denied else _unseen_by(before, after)
     for old, new, restored in _paired(before, after, groups):
-        later = _offsets_in(new, ids)
+        later = offsets_in(new, ids)
         read = {at: each for at, each in later.items() if at in filled}
         if read and old.offsets and old.is_share != new.is_share:
+            # The offsets of a consumer group and of a share group cannot be compared.
             again = _share_reset(old.name) if new.is_share else to_earliest(old.name, read, topics)
             delete = command("group delete", old.name)
             yield difference(FindingKind.GROUP_CHANGED_TYPE, old.name, delete, again)
             continue
-        may_be_old = bool(old.offsets or old.name in known or _offsets_in(new, unseen))
+        may_be_old = bool(old.offsets or old.name in known or offsets_in(new, unseen))
         yield from _started(restored, new, read, topics, may_be_old=may_be_old)
         yield from _went_back(restored, read, filled, topics)
-        if not after.denied and (gone := _offsets_in(old, ids).keys() - later.keys()):
+        # If the later point was denied anything, the offsets that it lacks may still exist.
+        if not after.denied and (gone := offsets_in(old, ids).keys() - later.keys()):
             yield notice(FindingKind.OFFSETS_DELETED, old.name, topics=_names(gone, topics))
 
 
@@ -274,7 +275,7 @@ def _started(
     restored: CopiedGroup, new: CopiedGroup, read: _Offsets, topics: _Topics, *, may_be_old: bool
 ) -> Iterator[CopyFinding]:
     """Report the partitions that a group has `read` by the later point, but gets no offset in."""
-    first = read.keys() - _offsets_in(restored, topics).keys()
+    first = read.keys() - offsets_in(restored, topics).keys()
     starts_early = new.is_share and restored.settings.get(_SHARE_RESET) == "earliest"
     if first and not starts_early:
         # For a group that does not exist, `reset-offsets` would create a consumer group.
@@ -289,7 +290,7 @@ def _went_back(
     group: CopiedGroup, read: _Offsets, spans: Mapping[SourcePartition, OffsetSpan], topics: _Topics
 ) -> Iterator[CopyFinding]:
     """Report the partitions in which a restored group would skip records that it `read` again."""
-    given = {at: each.offset for at, each in _offsets_in(group, topics).items() if at in read}
+    given = {at: each.offset for at, each in offsets_in(group, topics).items() if at in read}
     back = [at for at, offset in given.items() if max(read[at].offset, spans[at].start) < offset]
     # Kafka's start offset of a queue can trail what is done, and then seems to go back.
     certain = [at for at in back if read[at].offset + read[at].done < given[at]]

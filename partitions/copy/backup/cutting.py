@@ -1,20 +1,156 @@
-"""Finds where a partition ended at a time, and which of its copies has the records up to there."""
+"""Finds which recovery points and copies have a partition's records for a time, and where to cut
+them."""
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
-from enum import Enum, auto
+from functools import partial
 from typing import NamedTuple
 
-from partitions.copy.backup import layout
-from partitions.copy.backup.holdings import Holding
+from partitions.copy.backup import history, layout
+from partitions.copy.backup.history import NumberedPoint, RecoveryPoints
+from partitions.copy.backup.holdings import Holding, Holdings, extend_to_time, holdings_in
 from partitions.copy.backup.layout import BackupSegment
 from partitions.copy.backup.packed import PackedList
+from partitions.copy.backup.planned_points import ClusterPoints, RestoreSelection, TopicSource
 from partitions.copy.backup.repository import Repository, cover, gaps
 from partitions.copy.backup.source import read_segment
 from partitions.copy.backup.stored_copies import StoredCopy
-from partitions.copy.model import CopyFaultCause, OffsetSpan, SourcePartition
+from partitions.copy.model import BackupDamaged, CopyFaultCause, OffsetSpan, SourcePartition
 from partitions.records import find_record, split_batches
+
+
+class RecordSources(NamedTuple):
+    """What all recovery points together have of the topics' records for the time."""
+
+    holdings: Holdings
+    until: Mapping[str, NumberedPoint]
+    """Maps a topic's id to the point that has the last of its records. That is beyond the topic's
+    `latest` if the backup had not caught up there."""
+    uncompacted_ms: Mapping[str, int]
+    """Maps the id of each topic that is compacted, but was not always, to the time of a recovery
+    point without compaction."""
+
+
+async def choose_records(
+    backup: RecoveryPoints,
+    points: ClusterPoints,
+    sources: Collection[TopicSource],
+    choice: RestoreSelection,
+) -> RecordSources:
+    """Follow each partition through the points, until its records for the time are all found."""
+    uncompacted = await _last_uncompacted(backup, points, sources)
+    holdings: Holdings = {}
+    for position in {source.position for source in sources}:
+        own = [source for source in sources if source.position == position]
+        saved = {} if points.is_early else holdings_in(own[0].offsets_from, position)
+        held = {at: saved.get(at) or Holding(e.topic.name) for e in own for at in e.partitions()}
+        if not points.is_exact:
+            await extend_to_time(backup, position, held, choice.time_ms)
+        holdings |= held
+    if choice.time_ms is not None:
+        works = {
+            at: partial(best_copy, backup.repository, source, at, holdings[at], choice, uncompacted)
+            for source in sources
+            for at in source.partitions()
+            if holdings[at].successor
+        }
+        holdings.update(zip(works, await backup.repository.each(works.values()), strict=True))
+    until = {}
+    for source in sources:
+        last = max([holdings[at].supplier for at in source.partitions()], default=-1)
+        point = await backup.read(last) if last > source.position else source.latest
+        if point is None:
+            raise BackupDamaged(backup.damage[last])
+        until[source.topic.id] = point
+    return RecordSources(holdings, until, uncompacted)
+
+
+async def _last_uncompacted(
+    backup: RecoveryPoints, points: ClusterPoints, sources: Iterable[TopicSource]
+) -> dict[str, int]:
+    """Find a time without compaction for compacted topics: the last before, or the first after."""
+    positions = {
+        source.topic.id: source.position
+        for source in sources
+        if source.topic.is_compacted and not source.is_new
+        if source.topic.name != points.base.description.registry
+    }
+    last: dict[str, int] = {}
+
+    def visit(point: NumberedPoint) -> dict[str, bool]:
+        state = {t.id: not t.is_compacted for t in point.description.topics if t.id in positions}
+        for topic_id, is_uncompacted in state.items():
+            if is_uncompacted and last.get(topic_id, -1) < point.index <= positions[topic_id]:
+                last[topic_id] = point.index
+        return state
+
+    await history.sample(backup, positions.values(), visit)
+    found = {topic_id: layout.time_of(backup.keys[index]) for topic_id, index in last.items()}
+    for point in sorted(points.later(), key=lambda each: each.description.taken_ms):
+        for topic in point.description.topics:
+            if topic.id in positions and not topic.is_compacted:
+                found.setdefault(topic.id, point.description.taken_ms)
+    return found
+
+
+async def best_copy(
+    repository: Repository,
+    source: TopicSource,
+    partition: SourcePartition,
+    held: Holding,
+    choice: RestoreSelection,
+    uncompacted: Collection[str],
+) -> Holding:
+    """Return the holding to restore, of a partition that was copied anew after the time.
+
+    Copies are never merged, because a tombstone may be in neither. So the new copy replaces the old
+    one only if it has lost nothing. Otherwise the old one keeps its obstacle, which is reported.
+    `uncompacted` has the ids of the compacted topics that were not always compacted.
+    """
+    assert choice.time_ms is not None
+    is_registry = source.new_name == source.cluster.base.description.registry
+    if is_registry and held.successor and not held.successor.is_partial:
+        # Schemas are read from the old copy and then from the new one.
+        return replace(_as_complete(held), supplier=held.successor.supplier)
+
+    async def stored(holding: Holding) -> StoredCopy:
+        assert holding.copy is not None
+        segments = await repository.segments(layout.folder_of(partition, holding.copy.generation))
+        return StoredCopy(repository, segments, was_compacted=source.topic.is_compacted)
+
+    while fresh := held.successor:
+        if held.fault or fresh.is_truncated or not fresh.start <= held.end <= fresh.end:
+            break  # The new copy does not go on where the old one ends.
+        old, new = await stored(held), await stored(fresh)
+        saved = OffsetSpan(held.start, held.end)
+        uncertain = OffsetSpan(min(max(fresh.start, fresh.source_end_min), fresh.end), fresh.end)
+        end, damage = await cut(repository, new.segments, uncertain, choice.time_ms)
+        if damage or gaps(new.segments, fresh.start, end) or await old.contradicts(new, saved):
+            break  # It cannot be read up to the time, or is of another log.
+        # An aborted transaction takes offsets, but leaves no records.
+        has_no_more = end <= held.end or (
+            held.is_held_back and await new.is_empty(OffsetSpan(held.end, end))
+        )
+        if has_no_more and (end < fresh.end or not fresh.is_partial):
+            return _as_complete(held)
+        if choice.skips_damage or fresh.start > held.start:
+            break  # It may be damaged where the old one is not, or lacks the oldest records.
+        if source.topic.is_compacted and source.topic.id not in uncompacted:
+            # In a topic that was always compacted, it only needs a value for each key.
+            has_lost = await old.has_more_keys_than(new, saved, end)
+        else:
+            has_lost = await old.has_more_than(new, saved)
+        if has_lost:
+            break
+        held = fresh
+    return held
+
+
+def _as_complete(held: Holding) -> Holding:
+    """Return the holding without its obstacle, because nothing is missing behind that."""
+    return replace(held, source_end_max=held.end, obstacle="", successor=None)
 
 
 async def cut(
@@ -37,93 +173,3 @@ async def cut(
                 if found := find_record(batch, header, time_ms + 1, span.start):
                     return found[1], None
     return max(span.start, span.end), None
-
-
-class NewCopy(NamedTuple):
-    """What is known about a partition's new copy, compared with the old one."""
-
-    is_same_log: bool
-    """It can be read up to the time, and continues the old one's records."""
-    adds_nothing: bool = False
-    """It shows that nothing was written between the old one's end and the time."""
-    may_be_damaged: bool = False
-    starts_later: bool = False
-    has_lost: bool | None = None
-    """It lacks records of the old one. That takes reading both, so it is None until it matters."""
-
-
-class Verdict(Enum):
-    """The choice between the old and the new copy of a partition."""
-
-    OLD_IS_ENOUGH = auto()
-    OLD_ENDS_EARLY = auto()
-    """The old one is restored, and the records that only the new one has are reported."""
-    NEW_REPLACES_OLD = auto()
-    COMPARE_RECORDS = auto()
-
-
-def choose(new: NewCopy) -> Verdict:
-    """Decide between two copies. They are never merged, because a tombstone may be in neither."""
-    if not new.is_same_log:
-        return Verdict.OLD_ENDS_EARLY
-    if new.adds_nothing:
-        return Verdict.OLD_IS_ENOUGH
-    if new.may_be_damaged or new.starts_later or new.has_lost:
-        return Verdict.OLD_ENDS_EARLY
-    return Verdict.COMPARE_RECORDS if new.has_lost is None else Verdict.NEW_REPLACES_OLD
-
-
-async def best_copy(
-    repository: Repository,
-    partition: SourcePartition,
-    held: Holding,
-    time_ms: int,
-    *,
-    is_table: bool,
-    was_compacted: bool,
-    skips_damage: bool,
-) -> Holding:
-    """Return the holding to restore, of a partition that may have been copied anew after the time.
-
-    In a topic that was always compacted (`is_table`), a new copy only needs a value for each key.
-    `was_compacted` says whether it was at the time.
-    """
-
-    async def stored(holding: Holding) -> StoredCopy:
-        assert holding.copy is not None
-        folder = layout.folder_of(partition, holding.copy.generation)
-        return StoredCopy(
-            repository, await repository.segments(folder), was_compacted=was_compacted
-        )
-
-    while fresh := held.successor:
-        if held.fault or fresh.is_truncated or not fresh.start <= held.end <= fresh.end:
-            break  # The new copy does not go on where the old one ends.
-        old, new = await stored(held), await stored(fresh)
-        saved = OffsetSpan(held.start, held.end)
-        uncertain = OffsetSpan(min(max(fresh.start, fresh.source_end_min), fresh.end), fresh.end)
-        end, damage = await cut(repository, new.segments, uncertain, time_ms)
-        is_whole = not damage and not gaps(new.segments, fresh.start, end)
-        # An aborted transaction takes offsets, but leaves no records.
-        has_no_more = end <= held.end or (
-            held.is_held_back and await new.is_empty(OffsetSpan(held.end, end))
-        )
-        facts = NewCopy(
-            is_same_log=is_whole and not await old.contradicts(new, saved),
-            adds_nothing=has_no_more and (end < fresh.end or not fresh.is_partial),
-            may_be_damaged=skips_damage,
-            starts_later=fresh.start > held.start,
-        )
-        if choose(facts) is Verdict.COMPARE_RECORDS and is_table:
-            facts = facts._replace(has_lost=await old.has_more_keys_than(new, saved, end))
-        elif choose(facts) is Verdict.COMPARE_RECORDS:
-            facts = facts._replace(has_lost=await old.has_more_than(new, saved))
-        if (verdict := choose(facts)) is not Verdict.NEW_REPLACES_OLD:
-            return as_complete(held) if verdict is Verdict.OLD_IS_ENOUGH else held
-        held = fresh
-    return held
-
-
-def as_complete(held: Holding) -> Holding:
-    """Return the holding without its obstacle, because nothing is missing behind that."""
-    return replace(held, source_end_max=held.end, obstacle="", successor=None)

@@ -92,10 +92,9 @@ class BackupCycles:
             keys = self._repository.packed(
                 str, (each.key for each in listed if oldest <= each.key <= key)
             )
-            index, found = await history.last_intact(
-                self._repository, keys, len(keys) - 1, self.damage.append
-            )
-            key = keys[index] if found else ""
+            backup = history.RecoveryPoints(self._repository, keys)
+            found = await backup.first_intact(reversed(range(len(keys))), self.damage.append)
+            key = keys[found.index] if found else ""
         self.key, self.point = key, found
 
     async def claim(self, cluster_id: str) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable
 from functools import partial
 from itertools import pairwise
 from typing import Final
@@ -11,6 +11,7 @@ from weakref import WeakValueDictionary
 
 from msgspec.structs import asdict
 
+from metadata.input.dates import iso
 from partitions.copy.backup import layout
 from partitions.copy.backup.decisions import DecisionLog
 from partitions.copy.backup.layout import RecoveryPoint
@@ -93,23 +94,15 @@ async def each_point(
             phase.advance(len(some))
 
 
-async def last_intact(
-    repository: Repository, keys: PackedList[str], index: int, on_damage: Callable[[str], None]
-) -> tuple[int, RecoveryPoint | None]:
-    """Return the index and content of the last readable recovery point up to `index`, or (-1,
-    None)."""
-    for earlier in range(index, -1, -1):
-        found = await point_or_damage(repository, keys[earlier])
-        if isinstance(found, RecoveryPoint):
-            return earlier, found
-        on_damage(str(found))
-    return -1, None
-
-
 class NumberedPoint(RecoveryPoint, frozen=True, kw_only=True, weakref=True):
     """A recovery point with the index of its key, which identifies it."""
 
     index: int
+
+    @property
+    def time(self) -> str:
+        """Return when it was taken, as messages and `--time` spell it."""
+        return iso(self.description.taken_ms)
 
 
 class RecoveryPoints:
@@ -139,14 +132,15 @@ class RecoveryPoints:
         is_listed = index < len(self.keys) and self.keys[index] == key
         return await self.read(index) if is_listed else None
 
-    async def first_intact(self, indexes: range) -> tuple[NumberedPoint | None, list[str]]:
-        """Return the first of these points that can be read, and the damage of those before it."""
-        damage: list[str] = []
+    async def first_intact(
+        self, indexes: Iterable[int], on_damage: Callable[[str], None]
+    ) -> NumberedPoint | None:
+        """Return the first of these points that can be read, and report the damage before it."""
         for index in indexes:
             if point := await self.read(index):
-                return point, damage
-            damage.append(self.damage[index])
-        return None, damage
+                return point
+            on_damage(self.damage[index])
+        return None
 
 
 async def sample(
@@ -169,22 +163,3 @@ async def sample(
         await backup.repository.each(partial(read, index) for index in wanted)
         changes = [(low, high) for low, high in pairwise(sorted(seen)) if seen[low] != seen[high]]
         wanted = {(low + high) // 2 for low, high in changes} - seen.keys()
-
-
-async def last_uncompacted(backup: RecoveryPoints, positions: Mapping[str, int]) -> dict[str, int]:
-    """Return the time of the last recovery point in which each topic was not compacted, if any.
-
-    `positions` maps the topics' ids to the index of the last point to consider.
-    """
-    last: dict[str, int] = {}
-
-    def visit(point: NumberedPoint) -> dict[str, bool]:
-        topics = point.description.topics
-        state = {t.id: not t.is_compacted for t in topics if t.id in positions}
-        for topic_id, is_uncompacted in state.items():
-            if is_uncompacted and last.get(topic_id, -1) < point.index <= positions[topic_id]:
-                last[topic_id] = point.index
-        return state
-
-    await sample(backup, positions.values(), visit)
-    return {topic_id: layout.time_of(backup.keys[index]) for topic_id, index in last.items()}

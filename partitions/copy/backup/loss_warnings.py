@@ -33,10 +33,10 @@ class Accidents:
         self._backup = backup
         self._point = point
         self._deleted = [each for each in point.deleted if each.last_point >= backup.keys[0]]
-        self._last_read: RecoveryPoint | None = None
+        self._last_read: NumberedPoint | None = None
         """Keeps the point in memory, since the next topic is likely to need it too."""
 
-    async def _earlier(self, key: str) -> RecoveryPoint | None:
+    async def _earlier(self, key: str) -> NumberedPoint | None:
         self._last_read = await self._backup.with_key(key)
         return self._last_read
 
@@ -67,9 +67,7 @@ class Accidents:
             if lost := sum(map(offsets_of, had)):
                 is_back = present.issuperset([topic.name for topic in had])
                 report = notice if is_back and sum(map(offsets_of, own)) >= lost else difference
-                found.append(
-                    report(FindingKind.ALL_LOST, "", ("--time", iso(before.description.taken_ms)))
-                )
+                found.append(report(FindingKind.ALL_LOST, "", ("--time", before.time)))
         return found
 
     async def of_topics(self, ids: set[str], *, all_records: bool) -> list[CopyFinding]:
@@ -93,17 +91,15 @@ class Accidents:
     async def _of_setback(self, topic: SourceTopic, setback: Setback) -> list[CopyFinding]:
         if (before := await self._earlier(setback.last_point)) is None:
             return []
-        when, lost = iso(before.description.taken_ms), setback.offsets
+        earlier = "--time", before.time
+        facts = {"time": before.time, "offsets": setback.offsets}
         if setback.is_truncation:
-            report = difference if offsets_of(topic) < lost else notice
-            return [
-                report(FindingKind.TRUNCATED, topic.name, ("--time", when), time=when, offsets=lost)
-            ]
+            report = difference if offsets_of(topic) < setback.offsets else notice
+            return [report(FindingKind.TRUNCATED, topic.name, earlier, **facts)]
         if await self._has_expired(topic, before):
             return []
         kind = FindingKind.PURGED if self._is_purged(topic) else FindingKind.EMPTIED
-        cures = ("--time", when), ("--all-records",)
-        return [notice(kind, topic.name, *cures, time=when, offsets=lost)]
+        return [notice(kind, topic.name, earlier, ("--all-records",), **facts)]
 
     async def _has_expired(self, topic: SourceTopic, before: RecoveryPoint) -> bool:
         """Return whether ordinary retention explains why a topic has lost the records that it had
@@ -156,11 +152,8 @@ class Accidents:
         )
 
 
-def _made_anew(topic: SourceTopic, former_id: str, before: RecoveryPoint) -> Iterator[CopyFinding]:
-    if lost := sum(
-        [offsets_of(each) for each in before.description.topics if each.id == former_id]
-    ):
-        when = iso(before.description.taken_ms)
+def _made_anew(topic: SourceTopic, former_id: str, before: NumberedPoint) -> Iterator[CopyFinding]:
+    if lost := sum(offsets_of(each) for each in before.description.topics if each.id == former_id):
         report = difference if offsets_of(topic) < lost else notice
-        cures = ("--time", when), ("--topic", f"{former_id}={topic.name}-former")
-        yield report(FindingKind.MADE_ANEW, topic.name, *cures, time=when, offsets=lost)
+        cures = ("--time", before.time), ("--topic", f"{former_id}={topic.name}-former")
+        yield report(FindingKind.MADE_ANEW, topic.name, *cures, time=before.time, offsets=lost)

@@ -21,7 +21,6 @@ from partitions.copy.retention import KEEP_OPTIONS
 
 
 class _OlderCopy(NamedTuple):
-    generation: int
     time_ms: int
     """The time of the last recovery point that uses the copy."""
     end: int
@@ -76,9 +75,7 @@ async def _older_copies(
             is_uncompacted = not topic.is_compacted
             state.append((at, copy.generation, is_uncompacted))
             if copy.generation != _restored_generation(plan, at):
-                seen = _OlderCopy(
-                    copy.generation, point.description.taken_ms, span.end, is_uncompacted
-                )
+                seen = _OlderCopy(point.description.taken_ms, span.end, is_uncompacted)
                 known = found.setdefault(at, {}).get(copy.generation, seen)
                 found[at][copy.generation] = max(known, seen)._replace(
                     was_uncompacted=is_uncompacted or known.was_uncompacted
@@ -100,10 +97,10 @@ async def _with_more(
     planned = StoredCopy(repository, plan.ranges[at].segments)
     topic = plan.sources[at.topic_id].topic
     newest: dict[bool, int] = {}
-    for copy in sorted(copies.values(), reverse=True):
+    for generation, copy in sorted(copies.items(), reverse=True):
         if newest and not copy.was_uncompacted:
             continue
-        folder = layout.folder_of(at, copy.generation)
+        folder = layout.folder_of(at, generation)
         was_compacted = topic.is_compacted or not copy.was_uncompacted
         segments = await repository.segments(folder)
         stored = StoredCopy(repository, segments, was_compacted=was_compacted)

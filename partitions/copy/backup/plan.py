@@ -1,7 +1,7 @@
 """Plans what a restore reads, in stages that each return a frozen value.
 
-`planned_points` selects the recovery points, and this module the offsets. `planned_groups` and
-`planned_findings` then derive the groups and the findings from the plan.
+`planned_points` selects the recovery points, `cutting` the copies, and this module the offsets.
+`planned_groups` and `planned_findings` then derive the groups and the findings from the plan.
 """
 
 from __future__ import annotations
@@ -16,9 +16,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from metadata.input.dates import iso
 from partitions.copy.backup import layout, planned_points
-from partitions.copy.backup.cutting import cut
+from partitions.copy.backup.cutting import RecordSources, choose_records, cut
 from partitions.copy.backup.history import RecoveryPoints
 from partitions.copy.backup.holdings import Holding
 from partitions.copy.backup.layout import BackupSegment, RecoveryPoint
@@ -64,7 +63,7 @@ class RestorePlan:
     choice: RestoreSelection
     points: ClusterPoints
     sources: Mapping[str, TopicSource]
-    records: planned_points.RecordSources
+    records: RecordSources
     folders: Mapping[str, tuple[str, ...]]
     """The names of a topic's folders in the backup, one for each time that a partition was copied
     from its start. They are only listed for `--all-records`, which also reads the older copies."""
@@ -121,7 +120,7 @@ async def make_plan(backup: RecoveryPoints, choice: RestoreSelection) -> Restore
     repository = backup.repository
     points = await planned_points.choose_points(backup, choice)
     sources = await planned_points.choose_sources(backup, points, choice)
-    records = await planned_points.choose_records(backup, points, sources.values(), choice)
+    records = await choose_records(backup, points, sources.values(), choice)
     folders: dict[str, tuple[str, ...]] = {}
     ranges: dict[SourcePartition, PartitionRange] = {}
     for topic_id, source in sources.items():
@@ -134,17 +133,13 @@ async def make_plan(backup: RecoveryPoints, choice: RestoreSelection) -> Restore
         ranges.update(zip(source.partitions(), found, strict=True))
     topics = {topic_id: _as_restored(source, ranges) for topic_id, source in sources.items()}
     plan = RestorePlan(choice, points, sources, records, folders, ranges, topics)
-    _check(plan)
-    return plan
-
-
-def _check(plan: RestorePlan) -> None:
-    for name, count in Counter(topic.name for topic in plan.topics.values()).items():
+    for name, count in Counter(topic.name for topic in topics.values()).items():
         if count > 1:
             raise CopyRefused(f"two topics would be called {name}: give one another name")
-    if plan.points.is_early and not plan.has_records(plan.topics.values()):
-        first = iso(plan.points.base.description.taken_ms)
+    if points.is_early and not plan.has_records(topics.values()):
+        first = points.base.time
         raise CopyRefused(f"the backup has no records of that time; it was first made at {first}")
+    return plan
 
 
 def _as_restored(

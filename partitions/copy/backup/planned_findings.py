@@ -34,10 +34,9 @@ async def findings_of(backup: history.RecoveryPoints, plan: RestorePlan) -> list
             found += _of_partition(plan, backup.keys, partition)
         found += _of_topic(source)
     if plan.points.is_early:
-        first = iso(plan.points.base.description.taken_ms)
-        found.append(notice(FindingKind.BACKUP_BEGINS, time=first))
+        found.append(notice(FindingKind.BACKUP_BEGINS, time=plan.points.base.time))
     found += _left_out(plan, backup.keys[0])
-    return [*found, *await _accidents(backup, plan), *_omissions(plan)]
+    return [*found, *_unreadable_later(plan), *await _accidents(backup, plan), *_omissions(plan)]
 
 
 def _of_points(plan: RestorePlan, keys: PackedList[str]) -> Iterator[CopyFinding]:
@@ -47,20 +46,19 @@ def _of_points(plan: RestorePlan, keys: PackedList[str]) -> Iterator[CopyFinding
     if time_ms is not None:
         yield from _wrong_clocks(keys, -1 if points.is_early else points.base.index)
         if not points.after and not points.is_early and time_ms > base.taken_ms:
-            yield notice(FindingKind.BACKUP_ENDS, time=iso(base.taken_ms))
+            yield notice(FindingKind.BACKUP_ENDS, time=points.base.time)
     for source in plan.sources.values():
         for gone, last in source.searches:
             yield from _damage(last)
             if not gone.is_left_out or gone.name not in base.left_out:
                 why = "left out" if gone.is_left_out else "deleted"
-                when = iso(last.base.description.taken_ms)
-                yield notice(FindingKind.AS_OF, gone.name, why=why, time=when)
+                yield notice(FindingKind.AS_OF, gone.name, why=why, time=last.base.time)
     if points.is_exact and any(held.is_partial for held in plan.records.holdings.values()):
         yield notice(FindingKind.POINT_PARTIAL)
 
 
 def _damage(points: ClusterPoints) -> list[CopyFinding]:
-    when = iso(points.base.description.taken_ms)
+    when = points.base.time
     return [difference(FindingKind.POINT_DAMAGED, damage=text, time=when) for text in points.damage]
 
 
@@ -132,33 +130,42 @@ def _left_out(plan: RestorePlan, oldest_key: str) -> Iterator[CopyFinding]:
     It is a difference if that may be a mistake: the backup had the topic, and no `--exclude` names
     it.
     """
-    points, is_whole = plan.points, not plan.choice.topics
-    lasts: dict[str, layout.Deleted | None] = {}
-    for point in filter(None, (points.after, points.base)):
-        had = {e.name: e for e in point.deleted if e.is_left_out and e.last_point >= oldest_key}
-        lasts |= {name: had.get(name) for name in point.description.left_out}
+    is_whole = not plan.choice.topics
     restored = {source.topic.name: topic_id for topic_id, source in plan.sources.items()}
-    for name, last in sorted(lasts.items()):
+    for name, last in sorted(_last_saved(plan.points, oldest_key).items()):
+        may_be_mistake = is_whole and last and last.is_kept
         when = iso(layout.time_of(last.last_point)) if last else ""
+        earlier = "--time", when
         if name not in restored:
-            if is_whole and last and last.is_kept:
-                yield difference(
-                    FindingKind.LEFT_OUT, name, ("--topic", name), ("--time", when), time=when
-                )
+            if may_be_mistake:
+                yield difference(FindingKind.LEFT_OUT, name, ("--topic", name), earlier, time=when)
             elif is_whole:
                 yield notice(FindingKind.NOT_SELECTED, name)
         elif last and last.id not in plan.sources and restored[name] not in plan.choice.topics:
-            # The topic was created again while it was left out, perhaps after the time.
-            yield difference(
-                FindingKind.LEFT_OUT, name, ("--topic", last.id), ("--time", when), time=when
-            )
-        elif last and last.id in plan.sources and name not in points.after_by_name:
-            report = difference if is_whole and last.is_kept else notice
+            # The topic was created again while it was left out, perhaps after the time. The new one
+            # is restored, and the user has not chosen it by its id.
+            yield difference(FindingKind.LEFT_OUT, name, ("--topic", last.id), earlier, time=when)
+        elif last and last.id in plan.sources and name not in plan.points.after_by_name:
+            # It is restored as it was last saved, and no later point has what came after that.
+            report = difference if may_be_mistake else notice
             yield report(FindingKind.AS_OF, name, why="left out", time=when)
+
+
+def _last_saved(points: ClusterPoints, oldest_key: str) -> dict[str, layout.Deleted | None]:
+    """Map each left-out name to where the backup last had that topic, or to None if nowhere."""
+    found: dict[str, layout.Deleted | None] = {}
+    for point in filter(None, (points.after, points.base)):
+        had = {e.name: e for e in point.deleted if e.is_left_out and e.last_point >= oldest_key}
+        found |= {name: had.get(name) for name in point.description.left_out}
+    return found
+
+
+def _unreadable_later(plan: RestorePlan) -> Iterator[CopyFinding]:
+    """Report the restored topics that no point after the time could read."""
+    points, restored = plan.points, {source.topic.name for source in plan.sources.values()}
     for name in points.after.description.unreadable if points.after else ():
         if name in restored and name not in points.after_by_name:
-            when = iso(points.base.description.taken_ms)
-            yield notice(FindingKind.AS_OF, name, why="unreadable later", time=when)
+            yield notice(FindingKind.AS_OF, name, why="unreadable later", time=points.base.time)
 
 
 async def _accidents(backup: history.RecoveryPoints, plan: RestorePlan) -> list[CopyFinding]:
@@ -174,7 +181,7 @@ async def _accidents(backup: history.RecoveryPoints, plan: RestorePlan) -> list[
     found += await earlier.of_topics({*plan.sources}, all_records=choice.all_records)
     losses = [each for each in _left_out(plan, backup.keys[0]) if each.kind is FindingKind.LEFT_OUT]
     losses += [each for each in found if each.is_difference or each.kind is FindingKind.EMPTIED]
-    as_it_is = notice(FindingKind.AS_IT_IS, "", ("--time", iso(base.description.taken_ms)))
+    as_it_is = notice(FindingKind.AS_IT_IS, "", ("--time", base.time))
     if losses and not plan.has_records(plan.topics.values()):
         raise NoRecords(losses[0], as_it_is)
     return [*found, as_it_is] if any(each.is_difference for each in found) else found

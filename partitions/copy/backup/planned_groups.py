@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import islice
 
 from msgspec.structs import replace
 
 from partitions.copy.backup.layout import RecoveryPoint
-from partitions.copy.backup.plan import RestorePlan
+from partitions.copy.backup.plan import Interval, RestorePlan
 from partitions.copy.findings import CopyFinding, Cure, FindingKind, command, difference, notice
 from partitions.copy.model import (
     CopiedGroup,
@@ -51,7 +51,7 @@ def plan_groups(plan: RestorePlan) -> tuple[list[CopiedGroup], list[CopyFinding]
                 is_share = group.is_share if own or not known else known.is_share
                 found[group.name] = replace(known or group, is_share=is_share, offsets=offsets)
     for interval in plan.intervals():
-        _add_first_offsets(found, *interval)
+        _add_first_offsets(found, interval)
     return list(found.values()), findings
 
 
@@ -78,17 +78,13 @@ def to_earliest(
     return command("group reset-offsets", group, *options, "--to-earliest", "--execute")
 
 
-def _add_first_offsets(
-    groups: dict[str, CopiedGroup],
-    before: RecoveryPoint,
-    after: RecoveryPoint,
-    topics: Mapping[str, SourceTopic],
-) -> None:
+def _add_first_offsets(groups: dict[str, CopiedGroup], interval: Interval) -> None:
     """Let the groups of `after` start at the beginning of partitions that were new or empty before.
 
     Without an offset, a group may skip the records. With this one, it only repeats its work since
     `before`, as all groups do. A queue that was created between the points also gets its settings.
     """
+    before, after, topics = interval
     saved = {at: span for topic in before.description.topics for at, span in topic.spans()}
     unseen = {*before.description.left_out, *before.description.unreadable}
     seen = [t for t in after.description.topics if t.id in topics and t.name not in unseen]
@@ -107,15 +103,16 @@ def _add_first_offsets(
         if known.offsets and known.is_share != later.is_share:
             continue
         group = groups.get(later.name) or replace(known, offsets=[])
-        lacking = _partitions_of(later) - _partitions_of(group)
+        lacking = offsets_in(later, topics).keys() - offsets_in(group, topics).keys()
         added = [CopiedOffset(*at, starts[at]) for at in sorted(lacking) if at in starts]
         if added or later.name in created:
             offsets = [*group.offsets, *added]
             groups[later.name] = replace(group, is_share=later.is_share, offsets=offsets)
 
 
-def _partitions_of(group: CopiedGroup) -> set[SourcePartition]:
-    return {SourcePartition(each.topic_id, each.partition) for each in group.offsets}
+def offsets_in(group: CopiedGroup, ids: Collection[str]) -> dict[SourcePartition, CopiedOffset]:
+    """Return a group's offsets in the topics with these ids."""
+    return {SourcePartition(e.topic_id, e.partition): e for e in group.offsets if e.topic_id in ids}
 
 
 def _within(

@@ -1,4 +1,4 @@
-"""Selects the recovery points of a restore: for the cluster, for each topic, and for its records.
+"""Selects the recovery points of a restore: for the cluster, and for each topic.
 
 Usually a topic's settings and its groups' offsets come from the last point at or before the time,
 and its records from the first point after it, cut at the time. The classes name the exceptions.
@@ -7,16 +7,12 @@ and its records from the first point after it, cut at the time. The classes name
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from functools import partial
 from typing import NamedTuple
 
-from metadata.input.dates import iso
 from partitions.copy.backup import history, layout
-from partitions.copy.backup.cutting import as_complete, best_copy
 from partitions.copy.backup.history import NumberedPoint, RecoveryPoints
-from partitions.copy.backup.holdings import Holding, Holdings, extend_to_time, holdings_in
 from partitions.copy.model import (
     BackupDamaged,
     BackupMissing,
@@ -59,10 +55,23 @@ class ClusterPoints(NamedTuple):
     """For the name of each topic that may be restored, the first point after the time that looked
     for it. That is `after`, unless it has left the topic out or could not read it."""
 
+    def later(self) -> list[NumberedPoint]:
+        """Return the points of `after_by_name`, each once."""
+        return list({each.index: each for each in self.after_by_name.values()}.values())
+
 
 @dataclass(frozen=True)
 class TopicSource:
-    """The recovery points around the time for one topic."""
+    """The recovery points around the time for one topic.
+
+    With the cluster's points `base` and `after`, and an `older` one, the usual cases are:
+
+        the topic is in    settings_from   offsets_from   latest   is_new
+        base and after     base            base           after    no
+        base only          base            base           base     no
+        after only         after           base           after    yes
+        older only         older           older          older    no
+    """
 
     cluster: ClusterPoints
     topic: SourceTopic
@@ -92,7 +101,8 @@ class TopicSource:
 
     @property
     def position(self) -> int:
-        """Return the index of the point from which the search for records begins, or -1."""
+        """Return the index of the point from which the search for records begins. It is -1 if the
+        time is before the first point."""
         return -1 if self.cluster.is_early else self.offsets_from.index
 
     @property
@@ -114,18 +124,6 @@ class TopicSource:
         times = range(first.description.taken_ms + 1, last.description.taken_ms)
         around = filter(None, (self.cluster.base, self.cluster.after))
         return [first, *[each for each in around if each.description.taken_ms in times], last]
-
-
-class RecordSources(NamedTuple):
-    """What all recovery points together have of the topics' records for the time."""
-
-    holdings: Holdings
-    until: Mapping[str, NumberedPoint]
-    """Maps a topic's id to the point that has the last of its records. That is beyond the topic's
-    `latest` if the backup had not caught up there."""
-    uncompacted_ms: Mapping[str, int]
-    """Maps the id of each topic that is compacted, but was not always, to the time of a recovery
-    point without compaction."""
 
 
 # --- the cluster
@@ -152,18 +150,17 @@ async def _around(
     backup: RecoveryPoints, index: int, time_ms: int | None, *, skips_damage: bool
 ) -> ClusterPoints:
     keys, after = backup.keys, None
-    before, damage = await backup.first_intact(range(index, -1, -1))
+    damage: list[str] = []
+    before = await backup.first_intact(range(index, -1, -1), damage.append)
     is_exact = before is not None and layout.time_of(keys[index]) == time_ms
     if time_ms is not None and not is_exact:
-        after, later_damage = await backup.first_intact(range(index + 1, len(keys)))
-        damage += later_damage
+        after = await backup.first_intact(range(index + 1, len(keys)), damage.append)
     if (base := before or after) is None:
         raise BackupDamaged(f"{damage[0]}, and no other recovery point can be read")
     if damage and not skips_damage:
-        when = iso(base.description.taken_ms)
         raise BackupDamaged(
-            f"{damage[0]}; the nearest intact recovery point is of {when}: restore it with "
-            f"--time {when}, or with --skip-damaged"
+            f"{damage[0]}; the nearest intact recovery point is of {base.time}: restore it with "
+            f"--time {base.time}, or with --skip-damaged"
         )
     return ClusterPoints(base, after if before else None, before is None, is_exact, tuple(damage))
 
@@ -206,8 +203,8 @@ async def choose_sources(
         if source.topic.id in sources:
             raise CopyRefused(f"the topic {source.topic.name} is chosen twice")
         sources[source.topic.id] = source
-    # A topic that `base` has left out only seems new, so use its last point before that. The point
-    # after the time lacks the records that were deleted since, and has later group offsets.
+    # A topic that `base` has left out and a later point has again only seems new. So use its last
+    # point before that: the later one lacks the records deleted since, and has later group offsets.
     for gone in points.base.deleted:
         if (new := sources.get(gone.id)) and new.is_new and new.after:
             if last := await backup.with_key(gone.last_point):
@@ -230,7 +227,7 @@ async def _find_absent(
             for topic in last.base.description.topics:
                 if topic.id == gone.id:
                     return TopicSource(points, topic, last.base, topic.name, tuple(searches))
-    for point in {each.index: each for each in points.after_by_name.values()}.values():
+    for point in points.later():
         for topic in point.description.topics:
             after = points.after_by_name.get(topic.name)
             if wanted in (topic.name, topic.id) and after and after.index == point.index:
@@ -238,84 +235,3 @@ async def _find_absent(
     raise BackupMissing(
         f"the backup has no topic {wanted}: `quorate backup list --topics` shows them"
     )
-
-
-# --- records
-
-
-async def choose_records(
-    backup: RecoveryPoints,
-    points: ClusterPoints,
-    sources: Collection[TopicSource],
-    choice: RestoreSelection,
-) -> RecordSources:
-    """Follow each partition through the points, until its records for the time are all found."""
-    uncompacted_ms = await _last_uncompacted(backup, points, sources)
-    holdings: Holdings = {}
-    for position in {source.position for source in sources}:
-        own = [source for source in sources if source.position == position]
-        saved = {} if points.is_early else holdings_in(own[0].offsets_from, position)
-        held = {at: saved.get(at) or Holding(e.topic.name) for e in own for at in e.partitions()}
-        if not points.is_exact:
-            await extend_to_time(backup, position, held, choice.time_ms)
-        holdings |= held
-    if choice.time_ms is not None:
-        works = {
-            at: partial(_best_copy, backup, source, at, holdings[at], choice, uncompacted_ms)
-            for source in sources
-            for at in source.partitions()
-            if holdings[at].successor
-        }
-        holdings.update(zip(works, await backup.repository.each(works.values()), strict=True))
-    until = {}
-    for source in sources:
-        last = max([holdings[at].supplier for at in source.partitions()], default=-1)
-        point = await backup.read(last) if last > source.position else source.latest
-        if point is None:
-            raise BackupDamaged(backup.damage[last])
-        until[source.topic.id] = point
-    return RecordSources(holdings, until, uncompacted_ms)
-
-
-async def _best_copy(
-    backup: RecoveryPoints,
-    source: TopicSource,
-    partition: SourcePartition,
-    held: Holding,
-    choice: RestoreSelection,
-    uncompacted: Collection[str],
-) -> Holding:
-    """Return the holding to restore, of a partition that was copied anew after the time."""
-    assert held.successor and choice.time_ms is not None
-    if source.new_name == source.cluster.base.description.registry:
-        if not held.successor.is_partial:
-            # Schemas are read from the old copy and then from the new one.
-            return replace(as_complete(held), supplier=held.successor.supplier)
-    return await best_copy(
-        backup.repository,
-        partition,
-        held,
-        choice.time_ms,
-        is_table=source.topic.is_compacted and source.topic.id not in uncompacted,
-        was_compacted=source.topic.is_compacted,
-        skips_damage=choice.skips_damage,
-    )
-
-
-async def _last_uncompacted(
-    backup: RecoveryPoints, points: ClusterPoints, sources: Iterable[TopicSource]
-) -> dict[str, int]:
-    """Find a time without compaction for compacted topics: the last before, or the first after."""
-    positions = {
-        source.topic.id: source.position
-        for source in sources
-        if source.topic.is_compacted and not source.is_new
-        if source.topic.name != points.base.description.registry
-    }
-    found = await history.last_uncompacted(backup, positions)
-    later = {each.index: each.description for each in points.after_by_name.values()}
-    for description in sorted(later.values(), key=lambda each: each.taken_ms):
-        for topic in description.topics:
-            if topic.id in positions and not topic.is_compacted:
-                found.setdefault(topic.id, description.taken_ms)
-    return found

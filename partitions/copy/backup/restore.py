@@ -47,7 +47,6 @@ from partitions.copy.findings import (
     notice,
 )
 from partitions.copy.model import (
-    SCHEMAS,
     BackupDamaged,
     ClusterDescription,
     CopiedGroup,
@@ -141,7 +140,6 @@ class BackupRestore:
         self._adds_schemas = False
         self._is_source = False
         """Whether the cluster is the one that was backed up. It is only set if it has schemas."""
-        self._registry_name = SCHEMAS
         self._closed: list[SourceTopic] = []
         self._further_credentials: list[CopiedUser] = []
 
@@ -205,7 +203,6 @@ class BackupRestore:
         if registry := await self._saved.registry_of(plan.points.base):
             self.description = replace(self.description, registry=registry.name)
         name = await registry_topic.name_in_target(self._client, self.description.registry)
-        self._registry_name = name
         defaults, brokers = await self.target.defaults()
         self.phase.begin("checking the retention of topics", len(self.description.topics))
         topics = []
@@ -242,12 +239,11 @@ class BackupRestore:
             {at: each.segments for at, each in plan.ranges.items()},
             on_damage=self._damaged if choice.skips_damage else None,
         )
-        rate = self._options.bytes_per_second
         self.copier = Copier(
             source,
             self.target,
             network=self._client.network,
-            bytes_per_second=rate,
+            bytes_per_second=self._options.bytes_per_second,
             phase=self.phase,
         )
 
@@ -275,7 +271,7 @@ class BackupRestore:
         if self._adds_schemas:
             self.phase.begin(f"adding {len(self.additions.versions):,} versions of schemas")
             await schemas.add(
-                self._client, self.additions, self._schema_differs, self._registry_name
+                self._client, self.additions, self._schema_differs, self.description.registry
             )
         for name, _, user in entries.of_users(self._further_credentials).values():
             work = users.import_credentials(self._client, [users.Credential(*astuple(user))])
@@ -298,7 +294,7 @@ class BackupRestore:
         those that are missing. Clients could have changed the registry while the records were
         restored."""
         if self._adds_schemas or self.additions.versions:
-            registry = await schemas.read_registry(self._client, self._registry_name)
+            registry = await schemas.read_registry(self._client, self.description.registry)
             for text in self.additions.differences(registry):
                 self._schema_differs(text)
 
@@ -366,39 +362,28 @@ class BackupRestore:
         """Return the recovery points `keys`, without those taken after an interrupted attempt at
         this restore began. The resumed restore then uses the same recovery point as that
         attempt."""
-        choice = self._choice
-        wanted = {new or old for old, new in choice.topics.items()}
+        wanted = {new or old for old, new in self._choice.topics.items()}
         for name, own in present.items():
             copy_state = copy_states.decode(copy_states.text_in(own))
-            if (
-                copy_state
-                and copy_state.restore
-                and (not wanted or wanted & {name, copy_state.topic_id})
-            ):
-                return (
-                    self._repository.packed(
-                        str, islice(keys, index_at(keys, copy_state.restore.point_ms) + 1)
-                    )
-                    or keys
-                )
+            if copy_state and copy_state.restore:
+                if not wanted or wanted & {name, copy_state.topic_id}:
+                    count = index_at(keys, copy_state.restore.point_ms) + 1
+                    return self._repository.packed(str, islice(keys, count)) or keys
         return keys
 
     def _checksum_of_names(self) -> str:
-        names = {topic.name for topic in self.description.topics} - {self._registry_name}
+        names = {topic.name for topic in self.description.topics} - {self.description.registry}
         return layout.checksum(" ".join(sorted(names)).encode())
 
     def _not_opened(
         self, topics: list[SourceTopic], present: Mapping[str, Entries]
     ) -> list[SourceTopic]:
         texts = {t.name: copy_states.text_in(present[t.name]) for t in topics if t.name in present}
-        openings = [
-            copy_state.opening
-            for text in texts.values()
-            if (copy_state := copy_states.decode(text))
-        ]
-        self.is_opening = self._checksum_of_names() in openings
+        states = filter(None, map(copy_states.decode, texts.values()))
+        self.is_opening = self._checksum_of_names() in [each.opening for each in states]
         closed = [topic for topic in topics if not self.is_opening or texts.get(topic.name) != ""]
-        return sorted(closed, key=lambda topic: (topic.name != self._registry_name, topic.name))
+        registry = self.description.registry
+        return sorted(closed, key=lambda topic: (topic.name != registry, topic.name))
 
     def _with_delay_topics(self, topics: list[SourceTopic]) -> list[SourceTopic]:
         options, sources = self._options, self.plan.sources
@@ -496,10 +481,8 @@ class BackupRestore:
         description, target = self.description, self.target
         acting = self._options.acting
         target.state.accepted("cluster", description.settings, broker_definition)
-        known = {key for topic in description.topics for key in topic.effective} | {
-            *description.settings
-        }
-        if unknown := {*acting} - known:
+        known = {key for topic in description.topics for key in topic.effective}
+        if unknown := {*acting} - known - description.settings.keys():
             raise CopyRefused(
                 f"--with-setting {min(unknown)}: what is restored has no such setting"
             )

@@ -7,10 +7,10 @@ import pytest
 from partitions.client import TopicPartition, offsets, topics
 from partitions.copy import copier
 from partitions.copy.backup import (
+    cutting,
     holdings,
     layout,
     planned_findings,
-    planned_points,
     points,
     pruning,
     verification,
@@ -394,7 +394,7 @@ def test_a_cycle_with_many_small_partitions_runs_to_its_end(monkeypatch):
 MUTANTS = [
     (holdings._extend_from_later, "not own.is_bounded", "True", (time_before_partial_points, True)),
     (
-        planned_points.choose_records,
+        cutting.choose_records,
         "not points.is_exact",
         "True",
         (time_before_partial_points, False),

@@ -1,4 +1,4 @@
-"""The rules of a restore that need no cluster: what it compares, chooses and prints."""
+"""The rules of a restore that need no cluster: what it compares and prints."""
 
 from __future__ import annotations
 
@@ -13,7 +13,6 @@ from msgspec.structs import replace
 from cli.commands.backup.restore import _show, restore
 from cli.input.connection_options import same_cluster_options
 from partitions.copy.backup import changes
-from partitions.copy.backup.cutting import NewCopy, Verdict, choose
 from partitions.copy.backup.layout import RecoveryPoint
 from partitions.copy.findings import FindingKind, command, difference, notice, report_lines
 from partitions.copy.model import (
@@ -198,22 +197,6 @@ def test_only_a_new_consumer_group_is_a_notice(earlier, later, is_difference, cu
     (found,) = compared(replace(BEFORE, groups=[later]), replace(BEFORE, **earlier))
     assert found.is_difference == is_difference
     assert str(found).split("`")[1::2] == cures
-
-
-@pytest.mark.parametrize(
-    ("new", "verdict"),
-    [
-        (NewCopy(False, adds_nothing=True), Verdict.OLD_ENDS_EARLY),
-        (NewCopy(True, adds_nothing=True, starts_later=True), Verdict.OLD_IS_ENOUGH),
-        (NewCopy(True, may_be_damaged=True), Verdict.OLD_ENDS_EARLY),
-        (NewCopy(True, starts_later=True), Verdict.OLD_ENDS_EARLY),
-        (NewCopy(True), Verdict.COMPARE_RECORDS),
-        (NewCopy(True, has_lost=True), Verdict.OLD_ENDS_EARLY),
-        (NewCopy(True, has_lost=False), Verdict.NEW_REPLACES_OLD),
-    ],
-)
-def test_the_choice_between_two_copies(new, verdict):
-    assert choose(new) is verdict
 
 
 # --- text

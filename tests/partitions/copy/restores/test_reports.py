@@ -243,7 +243,25 @@ def test_a_fresh_copy_shows_whether_an_open_transaction_held_records_back(commit
     tell(story)
 
 
-async def full_backup_of_another_log(site):
+@pytest.mark.parametrize("doubt", [None, "may be damaged", "starts later"])
+def test_a_fresh_copy_replaces_the_old_one_only_without_doubt(doubt):
+    async def story(site):
+        await site.topic("t", 1, {"cleanup.policy": "compact,delete"})
+        await site.write("t", Record(key=b"k", value=b"1"))
+        await site.backup()
+        await site.write("t", Record(key=b"k", value=b"2"))
+        time_ms = await moment(site)
+        if doubt == "starts later":
+            await site.old.delete_records("t", 0, 1)
+        await site.backup(is_full=True)
+        done = await site.restore(time_ms=time_ms, skips_damage=doubt == "may be damaged")
+        assert await values(site.new, "t") == ([b"1"] if doubt else [b"1", b"2"])
+        assert ["copied anew" in text for text in done.differences] == ([True] if doubt else [])
+
+    tell(story)
+
+
+async def full_backup_of_another_log(site, is_later=False):
     await site.topic("t")
     rewind = await snapshot(site)
     await site.write("t", b"old")
@@ -251,7 +269,7 @@ async def full_backup_of_another_log(site):
     time_ms = await moment(site)
     await rewind()
     for _ in range(2):
-        await site.write("t", b"new", at_ms=time_ms)
+        await site.write("t", b"new", at_ms=time_ms + 1 if is_later else time_ms)
     after = await point(site, is_full=True)
     done = await site.restore(time_ms=time_ms)
     assert await values(site.new, "t") == [b"old"], "another log is restored"
@@ -260,8 +278,9 @@ async def full_backup_of_another_log(site):
     assert newest.differences == [] and before in newest.notices[0]
 
 
-def test_a_fresh_copy_of_another_log_does_not_replace_the_old_one():
-    tell(full_backup_of_another_log)
+@pytest.mark.parametrize("is_later", [False, True])
+def test_a_fresh_copy_of_another_log_neither_replaces_nor_completes_the_old_one(is_later):
+    tell(full_backup_of_another_log, is_later)
 
 
 def test_a_mutant_restores_another_log(monkeypatch):
@@ -293,7 +312,7 @@ def test_a_fresh_copy_that_has_lost_a_key_does_not_replace_the_old_one(policy):
 
 @pytest.mark.parametrize("policy", ["compact", "delete"])
 def test_a_mutant_takes_a_copy_that_has_lost_a_key(policy, monkeypatch):
-    mutate(monkeypatch, cutting.choose, " or new.has_lost", "")
+    mutate(monkeypatch, cutting.best_copy, "if has_lost:", "if False:")
     with pytest.raises(AssertionError, match=r"^a key is lost"):
         test_a_fresh_copy_that_has_lost_a_key_does_not_replace_the_old_one(policy)
 

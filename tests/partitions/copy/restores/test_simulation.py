@@ -35,7 +35,7 @@ MUTANTS = [
         "    return options\n    name = ",
         "advice harms another",
     ),
-    (planned_findings._left_out, "is_whole and last and last.is_kept", "False", "no advice leads"),
+    (planned_findings._left_out, "if may_be_mistake:", "if False:", "no advice leads"),
     (planned_groups.to_earliest, "name if is_whole", "name if True", "advice resets too much"),
     (saved_schemas.SavedSchemas._parts, "in points:", "in points[-1:]:", "schemas are missing"),
 ]
