@@ -23,14 +23,7 @@ from metadata.input.text import hint
 from partitions.client import Client, ClientError
 from partitions.client.groups.descriptions import GroupProtocol, describe
 from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, ShareConsumer
-from partitions.tools.admin.connecting import (
-    complete,
-    connected,
-    failure,
-    greet,
-    long_running,
-    told,
-)
+from partitions.tools.admin.connecting import complete, connected, failure, long_running, run, told
 from partitions.tools.admin.queues.lookup import (
     ShareQueue,
     find_queue,
@@ -45,8 +38,6 @@ from partitions.tools.errors import Denied, Failed, Invalid, Terminated
 EMPTY_S = 1.0
 """With --until-end, a worker that has been idle for this many seconds asks the brokers whether the
 queue is empty, and repeats that at the same interval."""
-UNUSED_S = 60.0
-"""After this many seconds without a question, a worker connects anew for the next one."""
 
 
 @click.command(
@@ -103,23 +94,25 @@ def work(
     """
     if reason := obstacle(command[0]):
         raise Invalid(reason)
+    target = long_running(target)
+    queue, is_hidden = run(target, _find, name)
     locks, interrupts = MessageLocks(), Signals()
-    with connected(long_running(target)) as client:
-        complete(greet(client))
-        queue, is_hidden = complete(_find(client, name))
-        kept = KeptClient(client)
-        deliveries_max = DeliveriesMax(queue.group, kept, is_hidden=is_hidden).ask
-        with closing(ProcessMarkers()) as markers, on_ending_signals(interrupts.receive):
-            runner = CommandRunner(command, deliveries_max, locks.left, markers.reaped)
-            member = ShareConsumer(client, queue.group, str(uuid4()), queue.topic, Failures().tell)
-            try:
-                counts = run_worker(
-                    queue, member, runner, locks, parallel, until_end, interrupts, kept
-                )
-            except ClientError as error:
-                raise failure(error, f"group {queue.group!r}") from error
-            finally:
-                complete(member.close())
+    deliveries_max = DeliveriesMax(queue.group, target, is_hidden=is_hidden).ask
+    with (
+        closing(ProcessMarkers()) as markers,
+        on_ending_signals(interrupts.receive),
+        connected(target) as client,
+    ):
+        runner = CommandRunner(command, deliveries_max, locks.left, markers.reaped)
+        member = ShareConsumer(client, queue.group, str(uuid4()), queue.topic, Failures().tell)
+        try:
+            counts = run_worker(
+                queue, member, runner, locks, parallel, until_end, interrupts, target
+            )
+        except ClientError as error:
+            raise failure(error, f"group {queue.group!r}") from error
+        finally:
+            complete(member.close())
     note(f"{counts[ACCEPT]} accepted, {counts[REJECT]} rejected, {counts[RELEASE]} failed")
     if until_end:
         interrupts.check()  # without it, a signal is the usual end
@@ -173,7 +166,7 @@ def run_worker(
     parallel: int,
     until_end: bool,
     interrupts: Signals,
-    client: KeptClient,
+    target: Target,
 ) -> Counter[int]:
     """Process messages until a signal arrives, or with `until_end` until the queue is empty.
 
@@ -181,7 +174,7 @@ def run_worker(
     """
     with ThreadPoolExecutor(parallel) as pool:
         worker = QueueWorker(member, runner.run, pool, parallel, locks)
-        is_over = AllDone(queue, worker, client).look if until_end else lambda: False
+        is_over = AllDone(queue, worker, target).look if until_end else lambda: False
         try:
             worker.work(lambda: not interrupts.seen and not is_over())
         except BaseException:
@@ -227,33 +220,21 @@ class Failures:
             note(f"quorate: {told(error)}; trying again")
 
 
-class KeptClient:
-    """Keeps the connections for a worker's questions, but not through a long pause. A firewall may
-    have dropped them silently by then, and the question would wait for a whole timeout."""
-
-    def __init__(self, client: Client) -> None:
-        self._client = client
-        self._used_s = client.network.now_s()
-
-    def get(self) -> Client:
-        """Return the client for one question."""
-        before_s, self._used_s = self._used_s, self._client.network.now_s()
-        if self._used_s - before_s > UNUSED_S:
-            self._client.close()
-        return self._client
-
-
 class DeliveriesMax:
-    """Reads the group's share.delivery.count.limit, which may change while a worker runs."""
+    """Reads the group's share.delivery.count.limit, which may change while a worker runs.
 
-    def __init__(self, group: str, client: KeptClient, *, is_hidden: bool = False) -> None:
+    Like `AllDone`, it connects anew each time. A kept client would wait for a whole timeout if its
+    broker hangs, if the cluster is down, or if a firewall has dropped its connection.
+    """
+
+    def __init__(self, group: str, target: Target, *, is_hidden: bool = False) -> None:
         self._group = group
-        self._client = client
+        self._target = target
         self._last = None if is_hidden else self._read()
 
     def _read(self) -> int | None:
         try:
-            settings = complete(settings_of(self._client.get(), self._group))
+            settings = run(self._target, settings_of, self._group)
         except Denied:
             return None
         limit = settings["share.delivery.count.limit"]["value"]
@@ -276,10 +257,10 @@ class AllDone:
     """Checks for --until-end whether a queue is empty, at most once a second while the worker is
     idle."""
 
-    def __init__(self, queue: ShareQueue, worker: QueueWorker, client: KeptClient) -> None:
+    def __init__(self, queue: ShareQueue, worker: QueueWorker, target: Target) -> None:
         self._queue = queue
         self._worker = worker
-        self._client = client
+        self._target = target
         self._next_s = 0.0
 
     def look(self) -> bool:
@@ -288,10 +269,9 @@ class AllDone:
         if self._worker.idle_s < EMPTY_S or time.monotonic() < self._next_s:
             return False
         try:
-            found = complete(offsets(self._client.get(), self._queue))
-        except (ClientError, Failed):
+            return not any(each.lag for each in run(self._target, offsets, self._queue).values())
+        except Failed:
             return False  # brokers fail and come back, and the member says so
         finally:
             # Far from the brokers, the check takes longer than the pause.
             self._next_s = time.monotonic() + EMPTY_S
-        return not any(each.lag for each in found.values())

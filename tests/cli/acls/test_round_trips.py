@@ -182,33 +182,15 @@ def test_commands_for_many_things_take_no_more_round_trips_than_for_few(site_of)
     assert not grown
 
 
-def test_a_worker_logs_in_neither_for_a_failed_job_nor_to_look_for_the_end(site_of, monkeypatch):
+def test_a_worker_does_not_repeat_its_questions_while_the_cluster_is_down(site_of, monkeypatch):
+    """The retries would hold up a failed job, and the worker's end after a signal."""
+
     def run_worker(queue, member, runner, *others):
-        site.admin("queue alter q0 --deliveries 3")
-        clients = len(site._networks)
-        assert runner._deliveries_max() == 3
-        assert not queue_work.AllDone(queue, SimpleNamespace(idle_s=60), others[-1]).look()
-        assert len(site._networks) == clients
-        return Counter()
-
-    site = site_of(1)
-    monkeypatch.setattr(queue_work, "run_worker", run_worker)
-    site.admin("queue work q0 --until-end -- false")
-
-
-def test_a_worker_drops_connections_that_a_firewall_may_have_forgotten(site_of, monkeypatch):
-    def run_worker(queue, member, runner, *others):
-        client = member._cluster
         look = queue_work.AllDone(queue, SimpleNamespace(idle_s=60), others[-1]).look
-        for question, pause_s, is_kept in (
-            (runner._deliveries_max, 1, True),
-            (runner._deliveries_max, 61, False),
-            (look, 61, False),
-        ):
-            (connection,) = client._connections.values()
-            site.run(site.client.network.sleep(pause_s))
-            question()
-            assert connection.is_closed is not is_kept
+        site.run(site.cluster.brokers[1].stop())
+        began_s = site.client.network.now_s()
+        assert (runner._deliveries_max(), look()) == (5, False)
+        assert site.client.network.now_s() - began_s < 1, "simulated time"
         return Counter()
 
     site = site_of(1)
