@@ -186,7 +186,7 @@ class GroupReader:
 
         Transaction markers and aborted records would otherwise remain as the group's lag. A reader
         that may have jumped to the end commits nothing, so `--from-beginning` still works later.
-        Nor does one that began at the end, because a commit replaces the metadata of the last one.
+        Nor does one that has read no record, if its commit would erase an application's metadata.
         """
         self._at_end.add(partition)
         passed = self._yielded.get(partition, end)
@@ -198,7 +198,8 @@ class GroupReader:
     def _inherited_offsets(self, client: Consumer) -> dict[TopicAndPartition, int]:
         """Return the group's committed offsets, which are asked for once in each assignment.
 
-        An offset is negative if there is no commit, and missing if the coordinator has not told it.
+        An offset is negative if there is no commit. It is missing if its commit has metadata, or if
+        the coordinator has not told it.
         """
         from confluent_kafka import KafkaException, TopicPartition
 
@@ -207,7 +208,8 @@ class GroupReader:
             asked = [TopicPartition(*partition) for partition in self._assigned or ()]
             with suppress(KafkaException):
                 found = client.committed(asked, timeout=COMMITTED_S) if asked else []
-                self._inherited = {(x.topic, x.partition): x.offset for x in found if not x.error}
+                plain = [each for each in found if not each.error and not each.metadata]
+                self._inherited = {(each.topic, each.partition): each.offset for each in plain}
         return self._inherited
 
     def _is_end(self, event: Message) -> bool:

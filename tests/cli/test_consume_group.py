@@ -45,7 +45,7 @@ class Member:
     def __init__(self, values: list[Any], failure: int | None = None) -> None:
         self.values = values
         self.commits: list[dict[int, int]] = []
-        self.inherited = OFFSET_INVALID
+        self.inherited = TopicPartition("t", 0, OFFSET_INVALID)
         self._failure = failure
 
     def subscribe(self, topics: list[str], on_assign: Any, on_revoke: Any) -> None:
@@ -57,7 +57,7 @@ class Member:
         return given
 
     def committed(self, partitions: list[TopicPartition], timeout: float) -> list[TopicPartition]:
-        return [TopicPartition("t", 0, self.inherited)]
+        return [self.inherited]
 
     def commit(self, offsets: list[TopicPartition], asynchronous: bool) -> None:
         if self._failure is not None:
@@ -135,10 +135,12 @@ def test_markers_and_aborted_records_at_the_end_leave_no_lag(start, events, comm
     assert member.commits == commits
 
 
-@pytest.mark.parametrize(("inherited", "commits"), [(4, [{0: 5}]), (5, [])])
-def test_a_group_without_lag_keeps_its_commit_and_so_its_metadata(inherited, commits):
+@pytest.mark.parametrize(
+    ("offset", "metadata", "commits"), [(4, "", [{0: 5}]), (5, "", []), (4, "state", [])]
+)
+def test_a_reader_that_prints_nothing_erases_no_metadata(offset, metadata, commits):
     member = Member([Event(5, end=True)])
-    member.inherited = inherited
+    member.inherited = TopicPartition("t", 0, offset, metadata)
     reader, source = reading(member, until_end=True)
     list(source)
     reader.commit_printed(member, TARGET)
