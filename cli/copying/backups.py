@@ -347,11 +347,13 @@ async def restore(
     store: StoreAccess,
     dry_run: bool,
     cluster_options: Cure = (),
+    on_prepared: Callable[[], None] = lambda: None,
 ) -> tuple[Document, list[CopyFinding]]:
     """Restore a backup into a cluster, and return a summary and the findings. If the summary has
     `faults`, records are missing, and the topics stay closed to producers.
 
-    `cluster_options` are added to the commands that the findings advise.
+    `cluster_options` are added to the commands that the findings advise. `on_prepared` is called
+    before the first change of the cluster.
     """
     with running.client_of(cluster) as client:
         options = dataclasses.replace(
@@ -359,6 +361,7 @@ async def restore(
         )
         work = BackupRestore(_repository(location), client, choice, options)
         await running.beside(work.prepare(), running.tell_progress(work.phase.sentence))
+        on_prepared()
         snapshot = None if store.is_left_out else work.store
         writing = _write(work, BrokersStore(client, store), snapshot, dry_run=dry_run)
         faults = await running.beside(writing, running.tell_progress(work.copier.sentence))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -44,16 +45,18 @@ def test_a_backup_that_may_see_no_topic_fails(
         assert json.loads(result.err.splitlines()[-1])["error_kind"] == "denied"
 
 
-@pytest.mark.parametrize("options", [(), ("--dry-run",)])
-def test_a_restore_that_loses_the_cluster_says_how_to_resume(
-    options, quorate, monkeypatch, tmp_path
+@pytest.mark.parametrize(
+    ("step", "options", "is_advised"),
+    [("prepare", (), False), ("copy", (), True), ("validate", ("--dry-run",), False)],
+)
+def test_a_restore_that_loses_the_cluster_while_writing_says_how_to_resume(
+    step, options, is_advised, quorate, monkeypatch, tmp_path
 ):
-    async def restore(*arguments, **more):
-        raise ClientError("no response", FailureStage.NO_RESPONSE)
-
-    monkeypatch.setattr("cli.copying.backups.restore", restore)
+    work = AsyncMock(store=None)
+    getattr(work, step).side_effect = ClientError("no response", FailureStage.NO_RESPONSE)
+    monkeypatch.setattr("cli.copying.backups.BackupRestore", lambda *arguments: work)
     result = quorate("backup", "restore", str(tmp_path), "-b", "unused.invalid:1", *options)
-    assert (result.code, "repeat the command" in result.err) == (4, not options)
+    assert (result.code, "repeat the command" in result.err) == (4, is_advised)
 
 
 def save(site, folder):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
+from threading import Event
 from typing import TYPE_CHECKING
 
 import click
@@ -163,11 +164,12 @@ def restore(
     work = partial(backups.restore, location, target, choice=choice, options=options, store=store)
     cluster_options = same_cluster_options(click.get_current_context(), target.servers)
     work = partial(work, dry_run=dry_run, cluster_options=cluster_options)
+    writing = Event()
     try:
-        done, findings = running.run(work)
+        done, findings = running.run(partial(work, on_prepared=writing.set))
     except (ClusterUnavailable, TimedOut, Unreachable):
-        if not dry_run:
-            note("quorate: if the restore has begun, repeat the command to resume it")
+        if writing.is_set() and not dry_run:
+            note("quorate: repeat the command to resume the restore")
         raise
     if output == "json":
         emit_json(done)
