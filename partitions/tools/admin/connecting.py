@@ -297,7 +297,8 @@ def failure(
     if error.unknown and error.failure is not FailureStage.ERROR_CODE:
         kind, advice = TimedOut, timeout_advice(unknown=True)
     elif error.lacks_token:
-        kind, advice = down, WHY_NO_TOKEN
+        kind = TimedOut if error.failure is FailureStage.NO_RESPONSE else down
+        advice = WHY_NO_TOKEN
     elif error.failure is FailureStage.UNREACHABLE:
         kind, advice = down, f"is it running, and {ADVERTISED}"
     elif error.failure is FailureStage.NO_RESPONSE or error.code in _TIMED_OUT:

@@ -134,8 +134,9 @@ def test_an_outage_of_the_provider_is_not_blamed_on_the_brokers(provider, monkey
     for failed in (failure(error), failure(ClientError.of_all([error]))):
         assert isinstance(failed, Unreachable) and "identity provider" in failed.advice
     silent = ClientError.broken(TimeoutError(), FailureStage.NO_RESPONSE, Address("other", 1), 1)
-    failed = failure(ClientError.of_all([error, silent]))
-    assert isinstance(failed, TimedOut) and "identity provider" in failed.advice
+    second_login = ClientError.broken(outage.value, FailureStage.NO_RESPONSE, broker, 1)
+    for failed in (failure(ClientError.of_all([error, silent])), failure(second_login)):
+        assert isinstance(failed, TimedOut) and "identity provider" in failed.advice
 
     checked = threading.Event()
 
