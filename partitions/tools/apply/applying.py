@@ -102,9 +102,10 @@ class _Run:
                 on_taken()
 
         text = f"applying {len(by_location)} declarations"
+        takes = "a majority of the voters, and a quota may delay it"
         is_one = len(by_location) == 1  # whose operation reports its own waits
         try:
-            with nullcontext() if is_one else waiting_for(text, "a majority of the voters"):
+            with nullcontext() if is_one else waiting_for(text, takes):
                 complete(for_all(self._client, by_location, take_in_order))
         except KeyboardInterrupt:
             _warn_of_unfinished([steps[number] for number in sorted(begun - taken)])
