@@ -460,6 +460,8 @@ class Mesh:
                 await trio.sleep(OTHER_DIALS_WITHIN_S)
                 if node in self._links and (not dialled or self._links[node].up):
                     continue
+            # `forget` may have dropped the address after this task was started or woken.
+            await trio.lowlevel.checkpoint_if_cancelled()
             began, address = trio.current_time(), self._dialling[node]
             met = await self._meet(node, kind, address, patience.factor)
             if met is not None and isinstance(met.theirs, Hello):

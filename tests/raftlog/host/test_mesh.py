@@ -333,6 +333,17 @@ async def test_a_forgotten_node_is_left_alone_until_it_is_set_again() -> None:
         await until(lambda: one.events.up == [2, 2])
 
 
+async def test_a_node_may_be_forgotten_before_it_was_dialled() -> None:
+    """A starting broker replays the registration of a peer and its removal in one step."""
+    one, two = Peer(hello(1)), Peer(hello(2))
+    async with running(one, two):
+        await trio.testing.wait_all_tasks_blocked()
+        one.mesh.set_peers({2: PeerAddress("127.0.0.1", two.port)})
+        one.mesh.forget(2)
+        await trio.testing.wait_all_tasks_blocked()
+        assert one.events.up == []
+
+
 async def test_bulk_beyond_what_a_peer_takes_is_dropped_and_not_the_peer() -> None:
     """Many groups send at once to one that catches up; what is lost they send again."""
     one, two = Peer(hello(1)), Peer(hello(2))
