@@ -149,6 +149,11 @@ async def extend_to_time(
 async def _extend_from_later(
     backup: RecoveryPoints, first: int, held: Holdings, time_ms: int | None
 ) -> None:
+    """Extend `held` by the points from `first` on, until each partition has all it needs.
+
+    The first point after the time that knows where the source's log ended bounds a partition. If
+    the backup was behind there, further points supply the records up to that bound.
+    """
     waiting = dict(held)
     for later in range(first, len(backup.keys)):
         if not waiting:

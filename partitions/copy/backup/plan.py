@@ -73,7 +73,7 @@ class RestorePlan:
 
     @property
     def is_cut(self) -> bool:
-        """Return whether the records of a topic do not simply end where its earlier point says."""
+        """Return whether any topic is new, or has records of a point after its `settings_from`."""
         return any(
             source.is_new or self.records.until[topic_id].index != source.settings_from.index
             for topic_id, source in self.sources.items()

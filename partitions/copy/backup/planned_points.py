@@ -71,6 +71,9 @@ class TopicSource:
         base only          base            base           base     no
         after only         after           base           after    yes
         older only         older           older          older    no
+
+    Before the first point, `base` is that point, supplies everything, and all topics are new.
+    The records may come from further points, which `cutting.choose_records` finds.
     """
 
     cluster: ClusterPoints
