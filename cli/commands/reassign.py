@@ -531,7 +531,10 @@ def re_replicate(
     offline = run(target, moving.replicas_on, broker)
     for at in sorted(there.held_by(broker) - offline.keys()):
         if there.holders(at) == {broker}:
-            way_out = f"--recreate-lost gives it up{lost_replicas.first_step(at, there)}"
+            first_step = lost_replicas.first_step(at, there)
+            way_out = f"--recreate-lost gives it up{first_step}"
+            if recreate_lost and not first_step:
+                way_out = "it begins again, empty"
             note(f"quorate: {at[0]}-{at[1]} has lost its only replica; if never tiered, {way_out}")
     if dry_run:
         _show_moves(plan, there, output, unchanged=True)

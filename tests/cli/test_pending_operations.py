@@ -279,6 +279,15 @@ def test_a_lost_single_replica_begins_again_only_on_request(scene):
     assert scene.cluster.replicas("single", 0)[5].leader_epoch > epoch
 
 
+def test_recreate_lost_is_not_advised_once_it_is_given(scene):
+    scene.create("single", "4")
+    scene.create("double", "4,5")
+    scene.replace_disk(4)
+    said = scene.ask("broker re-replicate 4 --recreate-lost", 1).err
+    assert "single-0 has lost its only replica" in said and "nothing to copy for double-0" in said
+    assert "--recreate-lost" not in said
+
+
 @pytest.mark.parametrize("level", [PENDING_OPERATIONS - 1])
 @pytest.mark.parametrize("is_taken_back", [False, True])
 def test_a_controller_that_has_just_restarted_knows_the_pending_operations(scene, is_taken_back):

@@ -33,7 +33,7 @@ have lacked a Raft majority for this many seconds."""
 _NO_COPY = (
     "`quorate cluster recover` forces a partition that has a replica left. Of one that has none, "
     "`quorate topic restore` brings back what was tiered, and `quorate topic delete` gives up its "
-    "topic. --recreate-lost begins it again, empty, if it had one replica and was never tiered"
+    "topic"
 )
 _ENDS = {
     STOP: "its reservation for stopping ends when it has restarted, or after two minutes",
