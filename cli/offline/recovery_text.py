@@ -222,10 +222,12 @@ def _without_majority(copy: LocalReplica, gone: set[ReplicaId]) -> bool:
 
 
 def _show_split(me: ReplicaId, plan: Forced) -> None:
-    nodes = _nodes(plan.properties.abandoned)
     if not plan.properties.abandoned:
         return
-    echo("", f"Abandoned: the present directories of {nodes}. This broker refuses them.")
+    echo("", "Abandoned: the directories with these ids. This broker refuses them.")
+    # The id matters: a broker may already run on a new directory, which it keeps.
+    for node, directory in plan.properties.abandoned:
+        echo(f"  broker {node}, directory id {directory.hex()}")
     echo("NEVER START A BROKER ON ONE OF THOSE DIRECTORIES AGAIN. TWO OF THEM CAN STILL ELECT A")
     echo("LEADER AMONG THEMSELVES, OUT OF THIS BROKER'S REACH; CLIENTS THAT FIND THEM WOULD WRITE")
     echo("INTO A CLUSTER THAT THIS ONE KNOWS NOTHING OF, AND ALL OF THAT WOULD BE LOST.")

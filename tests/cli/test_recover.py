@@ -78,6 +78,10 @@ def test_a_dry_run_says_what_may_be_lost_and_changes_nothing(quorate: Runner, da
         "Nothing was changed",
     ):
         assert text in result.out
+    mine = read_properties(OsFileSystem(data))
+    for voter in mine.voters:
+        line = f"broker {voter.node_id}, directory id {voter.directory_id.hex()}"
+        assert (line in result.out) == (voter.node_id != mine.node_id)
     assert files(data) == before
     planned = document(recover(quorate, data, "--partition", "words:1", "-o", "json"))
     assert planned["forced"] is False
