@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -129,6 +129,8 @@ def compared_row(each: ReplicaComparison) -> dict[str, Any]:
 
 
 def _compared_line(each: ReplicaComparison) -> str:
+    if not each.best:
+        return f"{each.copy.name}: none of the compared copies is intact."
     term, index = each.best_rank
     nodes = ", ".join(map(str, each.best))
     if each.majority:
@@ -221,13 +223,17 @@ def _without_majority(copy: LocalReplica, gone: set[ReplicaId]) -> bool:
     )
 
 
+def show_directories(abandoned: Iterable[ReplicaId]) -> None:
+    """Print each directory's id, because its broker may already run on a new one, which stays."""
+    for node, directory in abandoned:
+        echo(f"  broker {node}, directory id {directory.hex()}")
+
+
 def _show_split(me: ReplicaId, plan: Forced) -> None:
     if not plan.properties.abandoned:
         return
     echo("", "Abandoned: the directories with these ids. This broker refuses them.")
-    # The id matters: a broker may already run on a new directory, which it keeps.
-    for node, directory in plan.properties.abandoned:
-        echo(f"  broker {node}, directory id {directory.hex()}")
+    show_directories(plan.properties.abandoned)
     echo("NEVER START A BROKER ON ONE OF THOSE DIRECTORIES AGAIN. TWO OF THEM CAN STILL ELECT A")
     echo("LEADER AMONG THEMSELVES, OUT OF THIS BROKER'S REACH; CLIENTS THAT FIND THEM WOULD WRITE")
     echo("INTO A CLUSTER THAT THIS ONE KNOWS NOTHING OF, AND ALL OF THAT WOULD BE LOST.")

@@ -10,7 +10,7 @@ from random import SystemRandom
 from typing import NamedTuple
 
 from cli.offline.recovery import read_report, refuse_comparison
-from cli.offline.recovery_text import compared_row
+from cli.offline.recovery_text import compared_row, show_directories
 from cli.terminal.output import echo, emit_json, emit_record
 from metadata.quorum.groups import STORE_GROUP
 from partitions import recover
@@ -166,8 +166,8 @@ def _show(
     if not in_broker:
         echo("NEVER START THE OTHER MEMBERS' DIRECTORIES AGAIN: they are another store.")
     elif lost := sorted({*plan.properties.abandoned} - {*here.properties.abandoned}):
-        nodes = ", ".join([str(replica.node) for replica in lost])
-        echo(f"ABANDONED, WITH THEIR PARTITIONS: the present directories of brokers {nodes}.")
+        echo("ABANDONED, WITH THEIR PARTITIONS: the directories with these ids.")
+        show_directories(lost)
         echo("  Never start them again. For one that still runs, give its --compare.")
     else:
         echo("The store's copies on other brokers are overwritten by this one.")

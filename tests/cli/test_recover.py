@@ -12,10 +12,11 @@ import pytest
 
 from cli.exits import ExitCode
 from cli.offline.recovery import GroupSelection
+from cli.offline.recovery_text import _compared_line
 from metadata.cluster.feature_levels import OBJECT_STORE_OWNER
 from metadata.quorum import controller
 from metadata.quorum.groups import STORE_GROUP
-from partitions.recover import LocalReplica
+from partitions.recover import LocalReplica, RecoveryReport, compare, examine
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import LOCK_NAME, DirectoryLock, read_properties
 from raftlog.types import METADATA_GROUP, NO_HARD_STATE, ZERO_POSITION, Configuration
@@ -283,6 +284,15 @@ def test_a_damaged_partition_is_salvaged_after_a_preview(quorate: Runner, tmp_pa
     ]
     assert (data / salvaged["originals"] / Path(path).name).read_bytes() == before[path]
     assert "nothing to do" in recover(quorate, data, "--partition", "pay:0", FORCE).out
+
+
+def test_a_comparison_says_if_no_copy_is_intact() -> None:
+    damaged = Damaged("pay")
+    damaged.flip(5)
+    groups = [copy.group for copy in kit.named(kit.look(damaged.disk), "pay:0")]
+    here = examine(damaged.disk, kit.WAL_SEGMENT_BYTES, groups)
+    (compared,) = compare(RecoveryReport(here.properties, here.copies, ()), [], groups)
+    assert _compared_line(compared) == "pay:0: none of the compared copies is intact."
 
 
 def test_a_restore_has_a_preview_and_can_be_repeated(quorate: Runner, data: Path) -> None:

@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 
+from cli.offline.store_recovery import StoreRecoveryOptions, recover_store
 from metadata.store.operations import Put
 from metadata.store.snapshots import GAP
 from metadata.store.stale_snapshots import replayed
@@ -14,7 +15,7 @@ from partitions.recover.store import copy_of_store, saved_parts
 from partitions.testing import SimCluster
 from raftlog.disk.forced_recovery import TERM_JUMP
 from tests.interruptions import Recovery, interrupt_everywhere
-from tests.partitions.recover.kit import DIGITS, WAL_SEGMENT_BYTES, look
+from tests.partitions.recover.kit import DIGITS, WAL_SEGMENT_BYTES, look, write_to
 from tests.partitions.sim.test_store import value, write
 from tests.partitions.sim.test_store_voters import (  # noqa: F401
     earlier_release,
@@ -57,6 +58,16 @@ def test_the_survivor_continues_with_higher_revisions(left_behind: SimCluster) -
     cluster.brokers[3].crash()
     assert cluster.run(value(cluster, 4, b"a")) == b"1"
     assert cluster.run(write(cluster, 5, Put(b"a", b"2"))) == 2 + GAP + 1
+
+
+def test_the_command_names_the_abandoned_directories(left_behind, tmp_path, capsys) -> None:
+    data = write_to(left_behind.brokers[3].disk, tmp_path / "data")
+    choice = StoreRecoveryOptions(reports=(), accept_worse=False, empty=False, forced=False)
+    recover_store(data, WAL_SEGMENT_BYTES, choice, 0, DIGITS, "table")
+    said = capsys.readouterr().out
+    for node, broker in left_behind.brokers.items():
+        line = f"broker {node}, directory id {broker.replica.directory.hex()}"
+        assert (line in said) == (node in (1, 2))
 
 
 def test_an_operator_creates_an_empty_store_when_no_copy_is_left(left_behind: SimCluster) -> None:
