@@ -208,7 +208,8 @@ class GroupReader:
             asked = [TopicPartition(*partition) for partition in self._assigned or ()]
             with suppress(KafkaException):
                 found = client.committed(asked, timeout=COMMITTED_S) if asked else []
-                plain = [each for each in found if not each.error and not each.metadata]
+                # Binary metadata looks empty if its first byte is zero. Empty metadata is None.
+                plain = [each for each in found if not each.error and each.metadata is None]
                 self._inherited = {(each.topic, each.partition): each.offset for each in plain}
         return self._inherited
 

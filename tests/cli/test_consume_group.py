@@ -136,11 +136,12 @@ def test_markers_and_aborted_records_at_the_end_leave_no_lag(start, events, comm
 
 
 @pytest.mark.parametrize(
-    ("offset", "metadata", "commits"), [(4, "", [{0: 5}]), (5, "", []), (4, "state", [])]
+    ("offset", "metadata", "commits"),
+    [(4, (), [{0: 5}]), (5, (), []), (4, ("state",), []), (4, ("",), [])],
 )
 def test_a_reader_that_prints_nothing_erases_no_metadata(offset, metadata, commits):
     member = Member([Event(5, end=True)])
-    member.inherited = TopicPartition("t", 0, offset, metadata)
+    member.inherited = TopicPartition("t", 0, offset, *metadata)
     reader, source = reading(member, until_end=True)
     list(source)
     reader.commit_printed(member, TARGET)
