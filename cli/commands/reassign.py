@@ -534,7 +534,7 @@ def re_replicate(
             first_step = lost_replicas.first_step(at, there)
             way_out = f"--recreate-lost gives it up{first_step}"
             if recreate_lost and not first_step:
-                way_out = "it begins again, empty"
+                way_out = f"it {'would begin' if dry_run else 'begins'} again, empty"
             note(f"quorate: {at[0]}-{at[1]} has lost its only replica; if never tiered, {way_out}")
     if dry_run:
         _show_moves(plan, there, output, unchanged=True)
