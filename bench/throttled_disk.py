@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from pathlib import Path
 
-from confluent_kafka import OFFSET_END, Consumer, TopicPartition
+from confluent_kafka import OFFSET_END, Consumer, KafkaError, KafkaException, TopicPartition
 
 from bench.cluster import running
 from bench.goals.brokers import LARGE
@@ -58,7 +58,12 @@ def _records_per_second(bootstrap: str, partitions: int) -> float:
         producer = pool.submit(java_records_per_second, bootstrap, "throttled", RECORDS)
         while not producer.done():
             time.sleep(0.5)
-            stored = sum(each.offset for each in reader.offsets_for_times(ends, 30))
+            try:
+                stored = sum(each.offset for each in reader.offsets_for_times(ends, 30))
+            except KafkaException as error:
+                if error.args[0].code() != KafkaError.NOT_LEADER_FOR_PARTITION:
+                    raise
+                continue  # A leadership is moving. The next sample will do.
             if RECORDS <= stored < 2 * RECORDS:
                 samples.append((time.monotonic(), stored))
         producer.result()
