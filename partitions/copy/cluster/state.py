@@ -207,6 +207,11 @@ class StateWriter:
             if (own == claims[key] if key in claims else key in equal)
             if subject is not CopySubject.USER or len({*own}) == 1
         }
+        # If another copier has replaced a claim meanwhile, either write may have come last. So both
+        # values stay claimed.
+        for key, own in claims.items():
+            others = [value for value in made.get(key, ()) if value not in own]
+            claims[key] = [*own, *others]
         await self._record(subject, claims | settled | dict.fromkeys(revoked))
         # Step 5: a slower copier may have written a removed entry again meanwhile. Such an entry
         # gets its claim back, so that the next cycle removes it.

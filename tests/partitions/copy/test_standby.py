@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from copy import deepcopy
+from unittest.mock import patch
 
 import pytest
 
@@ -12,6 +13,7 @@ from partitions.client import CONTROLLER, configs, imports, offsets, topics, use
 from partitions.client.configs import ConfigOwnerType
 from partitions.copy import comparison, entries
 from partitions.copy.cluster import describing, journal
+from partitions.copy.cluster.security import SecurityWriter
 from partitions.copy.cluster.state import StateWriter
 from partitions.copy.cluster.target import RECHECK_S, ClusterTarget
 from partitions.copy.mirror import groups, tombstones
@@ -135,6 +137,26 @@ def test_a_slow_copier_does_not_undo_a_faster_one():
     process.before["IMPORT_BATCHES"] = overtake
     pair.run(process.mirror().cycle())
     assert pair.offset() == 5
+
+
+def test_a_password_that_a_faster_copier_wrote_is_still_revoked():
+    pair = Standby(SECURE)
+    pair.add_user(pair.old, "app", b"1")
+    write = SecurityWriter.users
+
+    async def write_and_be_overtaken(writer, changes, removals):
+        await write(writer, changes, removals)
+        if [each.thing.salt for each in changes] == [b"1"]:
+            (credential,) = await users.export_credentials(pair.old)
+            await users.import_credentials(pair.old, [credential._replace(salt=b"2")])
+            await pair.new_mirror().cycle()
+
+    with patch.object(SecurityWriter, "users", write_and_be_overtaken):
+        pair.cycle()
+    assert pair.passwords() == [("app", b"2")]
+    pair.drop_user("app")
+    pair.cycle()
+    assert pair.passwords() == []
 
 
 def test_offsets_last_on_a_standby_and_for_a_whole_retention_after_it():
@@ -358,6 +380,7 @@ def test_a_mistyped_topic_is_named():
 MUTANTS = [
     (groups._own_offset, "return present.offset", "return -1", "a_group_follows"),
     (groups.GroupFollower._update, "latest.get(partition, here)", "each", "a_slow_copier"),
+    (StateWriter._reconcile, "[*own, *others]", "own", "a_password_that"),
     (groups.renew, "p.topic in topics", "False", "offsets_last"),
     (entries.foreign, "each.value not in made.get(key, ())", "False", "only_copied"),
     (StateWriter._reconcile, "subject in source.unseen", "False", "what_the_mirror_may"),
