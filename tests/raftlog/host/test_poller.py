@@ -132,8 +132,12 @@ async def order_of_work(patch, event: str, *, resumed: bool, has_priority: bool 
             reactor.call_at(reactor.now_us(), urgent)
             select.select([reactor._alarm.descriptor], [], [])
         else:
+            # A readable descriptor may be left over from the job before. Jobs run in order, so the
+            # start of a second one shows that the first has been reported.
+            reported = threading.Event()
             reactor.offload(lambda: None, urgent)
-            select.select([reactor._storage_threads[0].event.descriptor], [], [])
+            reactor.offload(reported.set, lambda error: None)
+            assert reported.wait(60)
         return len(view), 0
 
     def connect(handle) -> socket.socket:
