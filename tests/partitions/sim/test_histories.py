@@ -12,6 +12,7 @@ from jepsen.simulated.swarm.histories import CloneScript, RestoreDraw, RestoreSc
 from metadata.cluster.feature_levels import TIMELINES
 from metadata.quorum import controller
 from partitions import wire
+from partitions.client import pending_operations
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
 from partitions.recover import examine
@@ -586,6 +587,26 @@ def test_a_broker_that_has_worked_with_the_original_never_joins_the_clone(
     cluster.heal()
     wait(cluster, 3)
     assert "another history" in third.mesh.refused.get(2, ""), "it joins"
+
+
+def test_a_cluster_that_a_clone_has_split_is_whole_after_a_disk_is_replaced(monkeypatch):
+    cluster, original, third, cut_only = with_a_clone_that_has_voted(monkeypatch)
+    (clone,), second = original.clones, cluster.brokers[2]
+    clone.kill()
+    cut_only((1, 2))
+    cluster.world.rewind()  # The other side's terms are used again.
+    write(cluster, b"kept")
+    cluster.heal()
+    assert within(cluster, 5, lambda: "another history" in third.mesh.refused.get(2, ""))
+    assert second.running and not second.mesh.connected()
+    second.kill()
+    second.lose_disk()
+    second.format(cluster.running())
+    start(cluster, 2)
+    cluster.run(pending_operations.request(cluster.client(), "refill", 2))
+    assert within(cluster, 30, lambda: 2 in cluster.replicas("t", 0))
+    assert_equal_replicas(cluster)
+    assert read(cluster) == [b"first", b"kept"]
 
 
 def test_a_mutant_that_forgets_every_lost_peer_is_caught(monkeypatch):
