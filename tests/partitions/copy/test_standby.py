@@ -50,11 +50,11 @@ class Standby(Pair):
             )
         )
 
-    def drop_user(self, name):
+    def drop_user(self, name, client=None):
         schema = wire.alter_user_scram_credentials
         deletion = schema.ScramCredentialDeletion(name=name, mechanism=1)
         self.run(
-            self.old.request(
+            (client or self.old).request(
                 CONTROLLER, schema.AlterUserScramCredentialsRequest(deletions=[deletion])
             )
         )
@@ -139,7 +139,7 @@ def test_a_slow_copier_does_not_undo_a_faster_one():
     assert pair.offset() == 5
 
 
-def test_a_password_that_a_faster_copier_wrote_is_still_revoked():
+def after_two_copiers_added_a_user():
     pair = Standby(SECURE)
     pair.add_user(pair.old, "app", b"1")
     write = SecurityWriter.users
@@ -154,7 +154,22 @@ def test_a_password_that_a_faster_copier_wrote_is_still_revoked():
     with patch.object(SecurityWriter, "users", write_and_be_overtaken):
         pair.cycle()
     assert pair.passwords() == [("app", b"2")]
+    return pair
+
+
+def test_a_password_that_a_faster_copier_wrote_is_still_revoked():
+    pair = after_two_copiers_added_a_user()
     pair.drop_user("app")
+    pair.cycle()
+    assert pair.passwords() == []
+
+
+def test_a_user_that_two_copiers_added_stays_deleted_beside_a_promoted_topic():
+    pair = after_two_copiers_added_a_user()
+    pair.run(pair.topic("u"))
+    pair.cycle()
+    assert pair.promote(wanted=TopicSelection(["t"])).is_open
+    pair.drop_user("app", pair.new)
     pair.cycle()
     assert pair.passwords() == []
 
@@ -380,7 +395,8 @@ def test_a_mistyped_topic_is_named():
 MUTANTS = [
     (groups._own_offset, "return present.offset", "return -1", "a_group_follows"),
     (groups.GroupFollower._update, "latest.get(partition, here)", "each", "a_slow_copier"),
-    (StateWriter._reconcile, "[*own, *others]", "own", "a_password_that"),
+    (StateWriter._reconcile, "[*once, *others]", "own", "a_password_that"),
+    (StateWriter._reconcile, "[*once, *others]", "[*own, *others]", "a_user_that_two"),
     (groups.renew, "p.topic in topics", "False", "offsets_last"),
     (entries.foreign, "each.value not in made.get(key, ())", "False", "only_copied"),
     (StateWriter._reconcile, "subject in source.unseen", "False", "what_the_mirror_may"),
