@@ -208,11 +208,11 @@ class StateWriter:
             if subject is not CopySubject.USER or len({*own}) == 1
         }
         # If another copier has replaced a claim meanwhile, either write may have come last. So both
-        # values stay claimed. Only a refused addition keeps its value twice, as not yet written.
+        # values stay claimed. Each is listed once, because the entry has been written. After a
+        # refusal nothing was written here, and the other copier's claim stands.
         for key, own in claims.items():
-            others = [value for value in made.get(key, ()) if value not in own]
-            once = own if key in refused else dict.fromkeys(own)
-            claims[key] = [*once, *others] if others else own
+            if others := [value for value in made.get(key, ()) if value not in own]:
+                claims[key] = made[key] if key in refused else [*dict.fromkeys(own), *others]
         await self._record(subject, claims | settled | dict.fromkeys(revoked))
         # Step 5: a slower copier may have written a removed entry again meanwhile. Such an entry
         # gets its claim back, so that the next cycle removes it.

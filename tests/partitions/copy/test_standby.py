@@ -9,11 +9,11 @@ import pytest
 
 from metadata.cluster.acls import AclOperation
 from partitions import wire
-from partitions.client import CONTROLLER, configs, imports, offsets, topics, users
+from partitions.client import CONTROLLER, ClientError, configs, imports, offsets, topics, users
 from partitions.client.configs import ConfigOwnerType
-from partitions.copy import comparison, entries
+from partitions.copy import comparison, entries, refusals
 from partitions.copy.cluster import describing, journal
-from partitions.copy.cluster.security import SecurityWriter
+from partitions.copy.cluster.security import SecurityWriter, refusal
 from partitions.copy.cluster.state import StateWriter
 from partitions.copy.cluster.target import RECHECK_S, ClusterTarget
 from partitions.copy.mirror import groups, tombstones
@@ -21,6 +21,7 @@ from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.mirror.status import status
 from partitions.copy.model import JOURNAL, BackupMissing, CopyFaultKind, TopicSelection
+from partitions.errors import ErrorCode
 from partitions.records import Record
 from partitions.registry import records as registry_records
 from partitions.testing.reading import visible
@@ -172,6 +173,31 @@ def test_a_user_that_two_copiers_added_stays_deleted_beside_a_promoted_topic():
     pair.drop_user("app", pair.new)
     pair.cycle()
     assert pair.passwords() == []
+
+
+def test_a_refused_copier_leaves_the_claim_of_a_faster_one():
+    pair, name = Standby(SECURE), "consumer.session.timeout.ms"
+    write = StateWriter._write_settings
+
+    def set_in(client, value):
+        return configs.alter(client, ConfigOwnerType.GROUP, {"g": {name: value}})
+
+    async def be_overtaken_and_refused(writer, kind, changes, removals):
+        if [each.value for each in changes] != ["50001"]:
+            await write(writer, kind, changes, removals)
+            return
+        await set_in(pair.old, "50002")
+        await pair.new_mirror().cycle()
+        error = ClientError.of(ErrorCode.GROUP_AUTHORIZATION_FAILED, "denied")
+        writer.refused(refusal(refusals.of_entry(changes[0]), error))
+
+    pair.run(set_in(pair.old, "50001"))
+    with patch.object(StateWriter, "_write_settings", be_overtaken_and_refused):
+        pair.cycle()
+    assert pair.run(describing.group_settings(pair.new)) == {"g": {name: "50002"}}
+    pair.run(set_in(pair.new, None))
+    pair.cycle()
+    assert pair.run(describing.group_settings(pair.new)) == {}
 
 
 def test_offsets_last_on_a_standby_and_for_a_whole_retention_after_it():
@@ -395,8 +421,9 @@ def test_a_mistyped_topic_is_named():
 MUTANTS = [
     (groups._own_offset, "return present.offset", "return -1", "a_group_follows"),
     (groups.GroupFollower._update, "latest.get(partition, here)", "each", "a_slow_copier"),
-    (StateWriter._reconcile, "[*once, *others]", "own", "a_password_that"),
-    (StateWriter._reconcile, "[*once, *others]", "[*own, *others]", "a_user_that_two"),
+    (StateWriter._reconcile, "[*dict.fromkeys(own), *others]", "own", "a_password_that"),
+    (StateWriter._reconcile, "*dict.fromkeys(own)", "*own", "a_user_that_two"),
+    (StateWriter._reconcile, "made[key] if key in refused", "own if key in refused", "a_refused"),
     (groups.renew, "p.topic in topics", "False", "offsets_last"),
     (entries.foreign, "each.value not in made.get(key, ())", "False", "only_copied"),
     (StateWriter._reconcile, "subject in source.unseen", "False", "what_the_mirror_may"),
