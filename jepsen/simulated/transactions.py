@@ -14,6 +14,7 @@ from jepsen.clients.members import WorkloadGroup, WorkloadMember
 from jepsen.simulated.client import PARTITION_OF_KEY, PARTITIONS, SEND_US, raise_refusal
 from jepsen.simulated.member import MemberClient
 from partitions.client import ClientError
+from partitions.coordinators.transactions.transaction import LAST_EPOCH
 from partitions.errors import ErrorCode
 from partitions.testing.tasks import within
 from partitions.testing.transactions import SimCommitter, TransactionalProducer
@@ -55,6 +56,9 @@ TIMED_OUT: Final = ErrorCode.INVALID_TXN_STATE
 """No anomaly if the transaction may already be over, because it timed out or the client's successor
 aborted it. A produce request gets it if the transaction ends while the partition verifies it, and,
 as in Kafka, so does a commit that arrives just after the abort."""
+OLD_EPOCH: Final = LAST_EPOCH - 100
+"""From this epoch on, a producer's successors may use up the epochs within a run. The transactional
+id then gets a new producer id, and as in Kafka the former one gets INVALID_PRODUCER_ID_MAPPING."""
 
 
 class _Offsets(NamedTuple):
@@ -231,6 +235,11 @@ class SimTransactionClient(MemberClient):
         any other error, which is an anomaly."""
         is_late = self._cluster.reactor.now_us() > self._began_us + 1000 * TIMEOUT_MS
         may_be_over = is_late or self._replaced
-        if error.code not in EXCLUDED and not (may_be_over and error.code is TIMED_OUT):
+        has_lost_id = (
+            error.code is ErrorCode.INVALID_PRODUCER_ID_MAPPING
+            and self._identity.epoch >= OLD_EPOCH
+        )
+        is_over = may_be_over and (error.code is TIMED_OUT or has_lost_id)
+        if error.code not in EXCLUDED and not is_over:
             raise_refusal(error)
         return Unknown(str(error))

@@ -1,0 +1,53 @@
+"""The workloads' clients accept an error only where Kafka would give it too."""
+
+from __future__ import annotations
+
+from unittest.mock import AsyncMock
+
+import pytest
+
+from jepsen.clients.client import Unknown
+from jepsen.clients.members import WorkloadGroup
+from jepsen.simulated.client import TOPIC, QueueClient
+from jepsen.simulated.transactions import SimTransactionClient
+from partitions.client import ClientError
+from partitions.coordinators.transactions.transaction import LAST_EPOCH
+from partitions.errors import ErrorCode
+from partitions.testing import SimCluster
+from partitions.testing.client import ProducerIdentity
+
+PIPELINED = 1
+
+
+def test_only_the_first_batches_of_a_producer_may_overtake_each_other():
+    cluster = SimCluster(1, whole_trace=False)
+    cluster.start()
+    cluster.run(cluster.all_alive())
+    cluster.run(cluster.client().create_topic(TOPIC, 1, 3))
+    client = QueueClient(cluster, PIPELINED, 0, None)
+    gap = ClientError.of(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, "a gap")
+    client._producer.pipeline = AsyncMock(side_effect=[gap, [0, 1], gap])
+
+    def send():
+        return cluster.run(client.invoke("send", [["send", 0, 1], ["send", 0, 2]]))
+
+    with pytest.raises(Unknown):
+        send()
+    send()
+    with pytest.raises(ClientError):
+        send()
+
+
+@pytest.mark.parametrize("is_replaced", [False, True])
+@pytest.mark.parametrize("epoch", [0, LAST_EPOCH - 1])
+def test_only_a_replaced_producer_whose_epochs_run_out_may_lose_its_id(epoch, is_replaced):
+    cluster = SimCluster(1, whole_trace=False)
+    client = SimTransactionClient(WorkloadGroup("g", None, [], {}), cluster, 1, 0, None)
+    client._identity, client._replaced = ProducerIdentity(7, epoch), is_replaced
+    client._began_us = cluster.reactor.now_us()
+    error = ClientError.of(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "another id")
+    if is_replaced and epoch:
+        assert isinstance(client._lost(error), Unknown)
+    else:
+        with pytest.raises(ClientError):
+            client._lost(error)
