@@ -96,7 +96,8 @@ def test_acls_and_a_half_delivered_delay_topic_are_restored_and_continued(
     def send(done, waiting, count):
         for value, delay in (done, "0s"), (waiting, "1h"):
             producer.produce("delay.mails", value, headers={"deliver-after": delay})
-        assert producer.flush(60) == 0
+            # A batch for each record, so that both backups have the same size.
+            assert producer.flush(60) == 0
         wait_for(
             lambda: ask(source, "delay", "describe", "mails")[0]["waiting"] == count,
             PATIENCE_S,
