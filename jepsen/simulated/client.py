@@ -180,10 +180,12 @@ class QueueClient:
         one, and then refuses the retry of the first. Anywhere else, that refusal is an anomaly.
         """
         writer = self._identity.producer_id, key
+        is_first = len(batches) > 1 and writer not in self._acknowledged
+        leader = self._cluster.leader(TOPIC, key) if is_first else None
         try:
             bases = await self._producer.pipeline(TOPIC, key, batches)
         except ClientError as error:
-            may_be_overtaken = len(batches) > 1 and writer not in self._acknowledged
+            may_be_overtaken = is_first and self._cluster.leader(TOPIC, key) is not leader
             if may_be_overtaken and error.code is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
                 return [-1] * len(batches)
             raise

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from unittest.mock import AsyncMock
-
 import pytest
 
 from jepsen.clients.client import Unknown
@@ -15,26 +13,33 @@ from partitions.coordinators.transactions.transaction import LAST_EPOCH
 from partitions.errors import ErrorCode
 from partitions.testing import SimCluster
 from partitions.testing.client import ProducerIdentity
+from tests.partitions.sim.stories import within
 
 PIPELINED = 1
 
 
-def test_only_the_first_batches_of_a_producer_may_overtake_each_other():
+@pytest.mark.parametrize("has_election", [False, True])
+@pytest.mark.parametrize("is_new", [False, True])
+def test_only_a_new_producers_batches_may_overtake_each_other_at_an_election(is_new, has_election):
     cluster = SimCluster(1, whole_trace=False)
     cluster.start()
     cluster.run(cluster.all_alive())
     cluster.run(cluster.client().create_topic(TOPIC, 1, 3))
+    assert within(cluster, 20, lambda: cluster.leader(TOPIC, 0))
     client = QueueClient(cluster, PIPELINED, 0, None)
-    gap = ClientError.of(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, "a gap")
-    client._producer.pipeline = AsyncMock(side_effect=[gap, [0, 1], gap])
 
     def send():
         return cluster.run(client.invoke("send", [["send", 0, 1], ["send", 0, 2]]))
 
-    with pytest.raises(Unknown):
+    async def refuse(topic, partition, batches):
+        if has_election:
+            cluster.leader(topic, partition).kill()
+        raise ClientError.of(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, "a gap")
+
+    if not is_new:
         send()
-    send()
-    with pytest.raises(ClientError):
+    client._producer.pipeline = refuse
+    with pytest.raises(Unknown if is_new and has_election else ClientError):
         send()
 
 
