@@ -2,22 +2,23 @@
 timeouts, and `partitions.ops` builds the responses.
 
 Each connection carries one request. The number of connections, the time to receive a request and to
-send a response, and the bytes read are all limited. A metrics response is built in chunks, and the
-broker's other tasks run between them.
+send a response, and the bytes read are all limited. A metrics response is built in time slices, and
+the broker's other tasks run between them.
 """
 
 from __future__ import annotations
 
 import socket
 import ssl
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
+from typing import TypeVar
 
 import trio
 
 from partitions.ops import http
 from partitions.ops.endpoints import AdminResponse, refusal
 from raftlog.boundary import Boundary
-from raftlog.host import Complaints
+from raftlog.host import Complaints, poller
 from raftlog.host.accepting import Newcomers, accept
 from raftlog.host.faults import plain_boundary
 from raftlog.host.tls_context import TlsContext
@@ -33,7 +34,10 @@ LINGER_BYTES_MAX = 64 * 1024
 """After sending an HTTP response, the server reads and discards up to this many further bytes, for
 up to LINGER_S. Closing a socket with unread bytes would reset the connection, and the client might
 lose the response."""
+SLICE_MAX_S = 0.02
+"""A scrape lets the broker's other tasks run after this time at the latest."""
 _READ_BYTES = 4096
+T = TypeVar("T")
 Connection = trio.SocketStream | trio.SSLStream[trio.SocketStream]
 
 
@@ -99,10 +103,7 @@ class AdminPort:
                 answer = refusal(request)
             else:
                 answer = await self._respond(request)
-            body = []
-            for piece in answer.body:
-                body.append(piece)
-                await trio.lowlevel.checkpoint()
+            body = await in_time_slices(answer.body)
         except Exception as error:
             self._boundary.contain(PLACE, error)
             answer = refusal(http.HttpRefused(500, "see the broker's log"))
@@ -111,6 +112,27 @@ class AdminPort:
         size = sum(map(len, body))
         head = http.response_head(answer.status, answer.content_type, size, more)
         return b"".join([head, *body])
+
+
+async def in_time_slices(steps: Iterable[T]) -> list[T]:
+    """Run the short `steps` in turns with the broker's other tasks, and return their results.
+
+    A scrape has hundreds of steps, and on a busy broker each turn of the other tasks is long. So a
+    slice lasts as long as their last turn did, up to `SLICE_MAX_S`. A scrape then gets its share of
+    a busy loop, and on a quiet one a client still waits for only one step.
+    """
+    results = []
+    slice_end_s = trio.current_time()
+    for result in steps:
+        results.append(result)
+        # Several scrapes may each have a slice in one turn, and heartbeats cannot wait for all.
+        poller.current().serve_priority_if_due()
+        paused_s = trio.current_time()
+        if paused_s >= slice_end_s:
+            await trio.lowlevel.checkpoint()
+            resumed_s = trio.current_time()
+            slice_end_s = resumed_s + min(resumed_s - paused_s, SLICE_MAX_S)
+    return results
 
 
 async def _receive(stream: Connection) -> http.HttpRequest | http.HttpRefused | None:

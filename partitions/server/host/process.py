@@ -37,7 +37,7 @@ from partitions.ops.http import HttpRequest
 from partitions.ops.requests import RequestCounters
 from partitions.ops.sources import ConnectionStatistics, Sources
 from partitions.replicas.redundancy import StopRisk
-from partitions.server.host.admin import AdminPort
+from partitions.server.host.admin import AdminPort, in_time_slices
 from partitions.server.host.authentication_threads import run_checks
 from partitions.server.host.blocked_loop import BlockedLoopWatch
 from partitions.server.host.compaction import CompactionProcesses
@@ -454,8 +454,7 @@ async def _ask_before_scrape(sources: Sources) -> None:
     from partitions.ops.collector import prepare  # Not every broker is scraped.
 
     answered = trio.Event()
-    for _ in prepare(sources, answered.set):
-        await trio.lowlevel.checkpoint()
+    await in_time_slices(prepare(sources, answered.set))
     await answered.wait()
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
+from itertools import pairwise
 
 import pytest
 import trio
@@ -12,7 +13,7 @@ from structlog.testing import capture_logs
 
 from partitions.ops import http
 from partitions.ops.endpoints import AdminResponse
-from partitions.server.host.admin import CONNECTIONS_MAX, AdminPort
+from partitions.server.host.admin import CONNECTIONS_MAX, SLICE_MAX_S, AdminPort
 from partitions.server.host.tls import BrokerTls
 from raftlog.boundary import watching
 from raftlog.host import Complaints, TrioReactor
@@ -64,31 +65,49 @@ async def serving(port: Port) -> AsyncIterator[Port]:
             nursery.cancel_scope.cancel()
 
 
-async def test_a_body_is_made_in_pieces_between_which_others_run() -> None:
-    port, turns = Port(), []
+STEP_S = 1 / 1024
+STEPS_PER_SLICE = int(SLICE_MAX_S / STEP_S) + 1
 
-    async def other() -> None:
+
+@pytest.mark.parametrize(
+    ("pieces", "turn_s", "per_turn"),
+    [
+        (200, 0, 1),
+        (200, 5 * STEP_S, 5),
+        (200, 0.1, STEPS_PER_SLICE),
+        (800, 0.1, STEPS_PER_SLICE),
+    ],
+)
+async def test_a_body_gets_as_much_time_as_other_tasks_up_to_a_limit(
+    mock_clock, pieces, turn_s, per_turn
+):
+    port, made, made_at_turns = Port(), [], []
+
+    async def clients():
         while True:
-            turns.append(len(made))
+            if 0 < len(made) < pieces:
+                made_at_turns.append(len(made))
+                mock_clock.jump(turn_s)
             await trio.lowlevel.checkpoint()
 
-    made: list[bytes] = []
-
-    def body() -> Iterator[bytes]:
-        for number in range(50):
+    def body():
+        for number in range(pieces):
+            mock_clock.jump(STEP_S)
             made.append(b"%d;" % number)
             yield made[-1]
 
     port.body = body()
     async with serving(port), trio.open_nursery() as nursery:
-        nursery.start_soon(other)
+        nursery.start_soon(clients)
         answer = await port.ask(GET)
         nursery.cancel_scope.cancel()
     head, _, text = answer.partition(b"\r\n\r\n")
     assert text == b"".join(made)
     assert b"\r\nContent-Length: %d\r\n" % len(text) in head + b"\r\n"
-    assert len(set(turns)) > 25, "nobody else ran while the body was made"
     assert port.asked == [http.HttpRequest("/x", "")]
+    # Trio shuffles the tasks, so either may run twice in a row.
+    assert len(made_at_turns) <= 2 * pieces / per_turn + 2
+    assert max(after - before for before, after in pairwise(made_at_turns)) <= 2 * per_turn + 1
 
 
 async def test_what_is_sent_in_drops_is_understood_and_what_follows_is_not_looked_at() -> None:
