@@ -28,6 +28,8 @@ PART_BYTES = 8 * 1024 * 1024
 """An upload's content is read in parts of this size. S3 allows up to 10,000 parts in a multipart
 upload, of at least 5 MiB each."""
 GET_BYTES_MAX = 256 * 1024 * 1024
+REPEATED_READS_MAX = 4
+"""Beyond its limit on reads for consumers, a broker runs this many that repeat stalled ones."""
 KEY_CHARACTERS_MAX = 768
 """An object's key may have at most this many characters. S3 and GCS allow 1,024 bytes, which must
 also hold the path of the store's URL in front of the key."""

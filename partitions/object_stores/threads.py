@@ -27,6 +27,7 @@ from partitions.object_stores.backend import ObjectStoreBackend
 from partitions.object_stores.folder import Folder
 from partitions.object_stores.seam import (
     PART_BYTES,
+    REPEATED_READS_MAX,
     Content,
     Done,
     ObjectStore,
@@ -271,7 +272,7 @@ class ThreadedObjectStore:
     ) -> None:
         """Start a read of a byte range. Reads for consumers have their own thread pool, which
         `background` reads do not use."""
-        self._threads.readers.threads_max = min(self._readers(), READS_MAX)
+        self._threads.readers.threads_max = min(self._readers(), READS_MAX) + REPEATED_READS_MAX
         pool = self._threads.others if background else self._threads.readers
         request = _Request[bytes](self._reactor, pool, self._limit_us, done)
         goes_on = request.renew if background else None

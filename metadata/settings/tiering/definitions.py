@@ -265,7 +265,7 @@ _OF_BROKERS = (
         "remote.log.reader.threads",
         int32(16, low=1, high=2**31 - 1),
         "Reads from the store that a broker does at the same time for consumers; more than 64 "
-        "count as 64.",
+        "count as 64. Up to 4 more repeat reads that have stalled.",
         dynamic=True,
         kafka_note="Kafka's default is 10.",
     ),

@@ -232,6 +232,10 @@ class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
         except WouldBlock as blocked:
             on_disk = not isinstance(blocked, RemoteWouldBlock)  # the store has its own queue
             self._waiting += on_disk
+            if isinstance(blocked, RemoteWouldBlock):
+                # Clients repeat a failed Fetch, but pass a failed lookup on to the application.
+                blocked.deadline_us = self._context.received_us + SEARCH_US
+                answer.error_code = ErrorCode.KAFKA_STORAGE_ERROR.value  # unless the data comes
             blocked.wait(partial(self._later, part, on_disk=on_disk))
             return
         except KafkaError as error:

@@ -54,7 +54,7 @@ class ReadWait:
     """Describes a read operation that is waiting for the bytes `awaited`. The cached ranges `held`,
     which its retry needs too, are not evicted meanwhile."""
 
-    __slots__ = ("awaited", "callback", "held", "until_us")
+    __slots__ = ("awaited", "callback", "held", "not_before_us", "until_us")
 
     def __init__(
         self, awaited: AwaitedRange, held: Sequence[AwaitedRange], callback: ReadDone, until_us: int
@@ -63,6 +63,8 @@ class ReadWait:
         self.held = held
         self.callback = callback
         self.until_us = until_us
+        self.not_before_us = 0
+        """The wait does not time out before this time: its timeout starts again instead."""
 
 
 class Waits:
@@ -169,7 +171,11 @@ class Waits:
         self._is_sweep_due, now_us = False, self._reactor.now_us()
         late_ms = self._timeout_us() // 1000
         while self._waits and (wait := next(iter(self._waits))).until_us <= now_us:
-            self._end(wait, f"{wait.awaited.name} was not read within {late_ms} ms")
+            if now_us < wait.not_before_us:
+                wait.until_us = now_us + self._timeout_us()
+                self._waits.move_to_end(wait)
+            else:
+                self._end(wait, f"{wait.awaited.name} was not read within {late_ms} ms")
         if self._on_sweep(now_us) or self._waits:
             self.sweep_later()
 

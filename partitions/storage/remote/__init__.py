@@ -9,5 +9,6 @@ in `partitions.tiering`.
     objects    makes a segment's two objects from local files; `index` is the format of one
     manifest   describes a partition in the object store, for a restore without the cluster
     reading    serves consumers, through the broker's `reader` and its `cache`
+    downloads  sends the reader's requests, and repeats those that stall
     streams    lets partitions take turns when the cache cannot serve all at once
 """

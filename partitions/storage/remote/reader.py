@@ -19,6 +19,7 @@ from partitions.object_stores.seam import ObjectMissing, ObjectStore, ObjectStor
 from partitions.storage.readers.budget import ReadBudget
 from partitions.storage.readers.waits import ReadWait, Waits
 from partitions.storage.remote.cache import INDEX, CachedPiece, PieceCache
+from partitions.storage.remote.downloads import Downloads
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.remote.streams import IDLE_US, UNUSED_US, RemoteStreams
@@ -32,8 +33,8 @@ AHEAD_PIECES_MAX = 24
 QUEUED_MAX = 4096
 WAITS_MAX = 20_000
 TIMEOUT_US = 5_000_000
-"""A client's read fails after waiting this long for the object store. The request to the store goes
-on, so that the client's next attempt may find the data cached."""
+"""A client's read fails after waiting this long for the object store, unless it has a later
+deadline. The download goes on, so that the client's next attempt may find the data cached."""
 RETRY_US = 1_000_000
 """A chunk or index whose download has failed is not requested again for this time, which doubles
 with each failure."""
@@ -96,6 +97,8 @@ class RemoteWouldBlock(WouldBlock):
         """Whether to hold the Fetch until the data arrives. Its consumer polls so seldom that the
         data would be evicted before its next Fetch, and it might never get records."""
         self.awaits_turn = False
+        self.deadline_us = 0
+        """Set this to wait for the data at least until then, and not just for `TIMEOUT_US`."""
         self.held = held
         self.wanted = wanted
         self._callback: ReadDone | None = None
@@ -113,7 +116,7 @@ class RemoteWouldBlock(WouldBlock):
             self._callback = callback
             self._reader.streams.wait(self.wanted[0][0].prefix, callback)
         else:
-            self._wait = self._reader.wait(self.wanted, self.held, callback)
+            self._wait = self._reader.wait(self.wanted, self.held, callback, self.deadline_us)
 
     def cancel(self) -> None:
         """Cancel the callback of `wait`. The requests to the object store continue."""
@@ -139,7 +142,7 @@ class RemoteReader:
         self.damage: dict[str, Damage] = {}
         """The earliest missing or damaged piece, by partition folder. An entry is removed when that
         piece is read intact, or by `Tiering` when the log no longer has the segment."""
-        self.running = 0
+        self._downloads = Downloads(reactor, store, self._count_request)
         self._reactor = reactor
         self._budget = budget
         self._cache = PieceCache()
@@ -267,7 +270,7 @@ class RemoteReader:
                 return
             if known is None:
                 keep_bytes = limits.cache_bytes * 3 // 4 - piece.memory_bytes
-                if self._queue or 4 * self.running >= 3 * limits.requests:
+                if self._queue or 4 * len(self._downloads) >= 3 * limits.requests:
                     return
                 if not self._cache.shrink(keep_bytes, unread_too=False):
                     return
@@ -284,10 +287,12 @@ class RemoteReader:
         wanted: Sequence[tuple[RemoteSegment, int]],
         held: list[CachedPiece],
         callback: ReadDone,
+        deadline_us: int,
     ) -> ReadWait | None:
         """Request the pieces `wanted`, and call `callback` when the first has arrived or failed.
 
-        Each is given as (segment, chunk number). The pieces `held` are not evicted meanwhile.
+        Each is given as (segment, chunk number). The pieces `held` are not evicted meanwhile. The
+        wait does not time out before `deadline_us`.
         """
         now_us, known = self._reactor.now_us(), self._cache.pieces
         found = [known.get(each) for each in wanted]
@@ -305,6 +310,7 @@ class RemoteReader:
             if has_begun and piece in self._queue:  # it holds memory, so it has to end first
                 self._queue.move_to_end(piece, last=False)
         wait = self._waits.add(pieces[0], [*held, *pieces], callback)
+        wait.not_before_us = deadline_us
         if pieces[0].is_there:
             self._waits.wake(pieces[0])
         self._waits.sweep_later()
@@ -333,8 +339,10 @@ class RemoteReader:
             del self._failed[piece]
             self._cache.remove(piece)
         for piece in [each for each in self._queue if each.asked_us <= now_us - 2 * TIMEOUT_US]:
-            del self._queue[piece]
-            self._cache.remove(piece)
+            if not piece.holders:
+                del self._queue[piece]
+                self._cache.remove(piece)
+        self._downloads.repeat_stalled()
         self.streams.sweep()
         self._cache.give_up_unused(now_us - UNUSED_US, self.streams.is_inside)
         self._cache.expire(now_us - IDLE_US)
@@ -349,7 +357,7 @@ class RemoteReader:
         A request for which nobody waits any more may not evict cached data that is still to be
         read.
         """
-        while self._queue and self.running < self.limits.requests:
+        while self._queue and len(self._downloads) < self.limits.requests:
             piece = next(iter(self._queue))
             keep_bytes = self.limits.cache_bytes - piece.memory_bytes
             if not self._cache.shrink(keep_bytes, unread_too=piece.holders > 0):
@@ -357,21 +365,22 @@ class RemoteReader:
                 if awaited is None:
                     return
                 piece, keep_bytes = awaited, self.limits.cache_bytes - awaited.memory_bytes
-                will_free = self.running or self._waits.woken
+                will_free = len(self._downloads) or self._waits.woken
                 if not self._cache.shrink(keep_bytes, unread_too=True) and will_free:
                     return
             del self._queue[piece]
             self._request(piece)
 
     def _request(self, piece: CachedPiece) -> None:
-        self.running += 1
-        self.counters.requests += 1
         self._cache.size += piece.memory_bytes
         self._waits.sweep_later()
-        self.store.get(piece.name, piece.position, piece.length, partial(self._finished, piece))
+        finished = partial(self._finished, piece)
+        self._downloads.start(piece.name, piece.position, piece.length, finished)
+
+    def _count_request(self) -> None:
+        self.counters.requests += 1
 
     def _finished(self, piece: CachedPiece, result: bytes | ObjectStoreError) -> None:
-        self.running -= 1
         self._error = ""
         if isinstance(result, ObjectMissing):
             self._lost(piece, str(result))

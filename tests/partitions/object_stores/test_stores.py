@@ -360,6 +360,23 @@ async def test_a_stalled_request_is_tried_again_within_its_time(
     assert repeated.is_set()
 
 
+async def test_repeated_reads_have_threads_beside_the_stalled_ones(
+    open_store: Open, server: S3Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(threads, "READS_MAX", 1)
+    store, all_arrived = open_store(), threading.Barrier(1 + threads.REPEATED_READS_MAX)
+    await put(store, "c/a")
+
+    def fault(asked: str) -> None:
+        all_arrived.wait(30)
+
+    server.fault = fault
+    async with trio.open_nursery() as nursery:
+        for _ in range(all_arrived.parties):
+            nursery.start_soon(ask, store.get, "c/a", 0, 1)
+    assert not all_arrived.broken and server.operations.count("get") == all_arrived.parties
+
+
 async def test_credentials_of_settings_and_variables_do_not_mix(
     open_store: Open, server: S3Server
 ) -> None:

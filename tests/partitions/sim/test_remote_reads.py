@@ -2,21 +2,27 @@
 
 from __future__ import annotations
 
+import pytest
+
 from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.system import SimSystem
 from metadata.settings.tiering import ENABLE, URL
+from partitions import wire
 from partitions.api.data.list_offsets import EARLIEST, MAX_TIMESTAMP
 from partitions.client import NodeDestination, configs
 from partitions.client.configs import ConfigOwnerType
 from partitions.errors import ErrorCode
 from partitions.object_stores.seam import ObjectStoreUnavailable
 from partitions.records import split_batches
+from partitions.storage.remote.downloads import STALLED_US
 from partitions.storage.remote.folders import partition_prefix
 from partitions.storage.remote.objects import Packer
 from partitions.storage.remote.reader import RETRY_US
 from partitions.testing import SimCluster
 from partitions.testing.broker import CLUSTER_ID
 from partitions.testing.copies import check_copies, settle
+from partitions.testing.network import US
+from partitions.testing.object_store import Fate
 from tests.partitions.api.requests import fetch
 from tests.partitions.sim.test_share_groups import insist
 from tests.partitions.storage.kit import batch
@@ -86,6 +92,51 @@ def test_consumers_read_both_tiers_from_any_replica_also_after_a_snapshot():
 
     cluster.run(story())
     check_copies(cluster, TOPIC, 1)
+
+
+@pytest.mark.parametrize(
+    ("first_s", "others_s", "most_s", "most_requests"), [(30, 0.01, 3, 3), (7, 7, 15, 4)]
+)
+def test_a_lookup_outlasts_a_stall_or_a_slow_store_and_local_readers_do_not_wait(
+    first_s, others_s, most_s, most_requests
+):
+    cluster = SimCluster(1)
+    cluster.start()
+    client, now, now_us = cluster.client(), cluster.reactor.wall_ms(), cluster.reactor.now_us
+    downloads = []
+
+    def fate(operation, key, random):
+        if operation != "get" or not key.endswith((".log", ".index")):
+            return Fate()
+        downloads.append(key)
+        return Fate(int((first_s if len(downloads) == 1 else others_s) * US))
+
+    async def look_up(address):
+        schema = wire.list_offsets
+        part = schema.ListOffsetsPartition(partition_index=0, timestamp=now + 2)
+        topics = [schema.ListOffsetsTopic(name=TOPIC, partitions=[part])]
+        request = schema.ListOffsetsRequest(replica_id=-1, topics=topics)
+        response = await cluster.client().send(address, request, timeout_s=30)
+        (answer,) = response.topics[0].partitions
+        return answer.error_code, answer.offset
+
+    async def story():
+        await started(cluster, client)
+        await settle(cluster, TOPIC, 1)
+        for at in range(40):
+            await client.produce(TOPIC, 0, batch(-1, -1, value=bytes(1500), timestamp=now + at))
+        await move_all(cluster)
+        address = await client.locate(NodeDestination(cluster.leader(TOPIC, 0).node))
+        cluster.world.bucket.fate, began_us = fate, now_us()
+        lookup = cluster.spawn(look_up(address))
+        await cluster.sleep(STALLED_US // 2)
+        response = await client.send(address, fetch((TOPIC, 0, 37)), version=12)
+        assert response.responses[0].partitions[0].records
+        assert len(downloads) == 1 and now_us() - began_us < STALLED_US
+        assert await lookup == (0, 2)
+        assert now_us() - began_us < most_s * US and len(downloads) <= most_requests
+
+    cluster.run(story())
 
 
 def test_a_share_group_gets_remote_records():

@@ -108,7 +108,7 @@ def test_a_wait_ends_in_time_and_its_request_serves_the_next_attempt():
     model = remote_log(1, 1, 10)
     model.bucket.fate = lambda *_: Fate(reader.TIMEOUT_US + 1_000_000)
     assert ["not read within" in str(model.read(0)) for _ in range(3)] == [True, True, False]
-    assert model.bucket.requests["get"] == 2
+    assert model.reader.counters.read_bytes == sum(map(len, model.bucket.objects.values()))
 
 
 def test_a_wait_that_is_cancelled_is_forgotten_but_its_piece_arrives():
