@@ -17,6 +17,7 @@ from raftlog.core import divergence
 from raftlog.disk.peer_rounds import write_rounds
 from raftlog.engine import Engine
 from raftlog.engine.network import identities
+from raftlog.engine.network.first_vote import FirstVote
 from raftlog.engine.network.identities import Identities
 from raftlog.engine.network.known_timelines import KnownTimelines
 from raftlog.wal.wal import Wal
@@ -138,6 +139,20 @@ def vote_beside_a_clone(patch: Patch) -> None:
 def stay_beside_a_clone(patch: Patch) -> None:
     """Plant a bug: a broker without peers goes on after it has heard that its clone has voted."""
     patch.setattr(Identities, "_give_way", lambda self, reason: None)
+
+
+@mutant()
+def vote_at_once_after_a_start(patch: Patch) -> None:
+    """Plant a bug: a process votes as soon as it has reached one peer, before it can have heard of
+    a clone that has reached another."""
+    patch.setattr(FirstVote, "_has_heard_all", lambda self, group: True)
+
+
+@mutant()
+def ignore_reports_of_a_clone(patch: Patch) -> None:
+    """Plant a bug: a process that has just started does not delay its first vote any further when a
+    peer reports a second process of its node."""
+    patch.setattr(FirstVote, "clone_reported", lambda self: None)
 
 
 @mutant()

@@ -100,6 +100,9 @@ class Engine:
         """
         self.has_voted = False
         """True once this process has voted in a group that has other voters."""
+        self.drops_message: Callable[[Group, Message], bool] | None = None
+        """Tells whether to drop a peer's Raft message, as if it had been lost. It is set only after
+        the start, by `raftlog.engine.network.first_vote`."""
         self._noted_beat = -1
         self._is_election = self._is_catching_up = False
         self.has_space: Callable[[Group, Message, int], bool] | None = None
@@ -367,6 +370,9 @@ class Engine:
         if type(message) is SnapshotChunk and (
             group.pause.queues_writes or self._snapshot_transfer.must_wait(group, message)
         ):
+            return
+        drops_message = self.drops_message
+        if drops_message is not None and drops_message(group, message):
             return
         has_space = self.has_space
         if has_space is not None and group.id != METADATA_GROUP:

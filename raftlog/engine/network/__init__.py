@@ -11,6 +11,7 @@ dialing          which of two nodes opens the connection
 certificates     the subject and expiry of a TLS certificate
 identities       keeps out stale copies of a directory, and second processes of a node
 refusals         the rules of `identities`, as pure functions
+first_vote       delays the first vote of a process until it would have heard of a clone
 timelines        the record of the processes that have run on a directory
 known_timelines  stores those records, and exchanges them with the peers
 transport        the interface to the network, which a host implements

@@ -22,7 +22,8 @@ each directory), once the application allows that format:
   each other, also those nodes whose own directories are intact, and no directory is marked.
 
 Of two processes with one node id, the connected one stays while it answers. Both are told. If each
-has reached other peers, the one that has started first stays (`known_timelines`).
+has reached other peers, the one that has started first stays (`known_timelines`). Neither votes
+before that is decided (`first_vote`).
 
 Copies of several nodes that have run together take the originals for stale. So a node that is
 called stale checks its accuser first, and does not believe a process that it refuses. Then neither
@@ -43,6 +44,7 @@ from raftlog.disk.peer_rounds import PeerRound, read_rounds, write_rounds
 from raftlog.disk.stale_directory import mark_stale
 from raftlog.engine.engine import Engine
 from raftlog.engine.network import frames, timelines
+from raftlog.engine.network.first_vote import FirstVote
 from raftlog.engine.network.handshake import (
     COMMIT_NOTICES,
     HELLO_BYTES_MAX,
@@ -93,6 +95,7 @@ class Identities:
         self._first_round: int | None = None
         self._given_up = ""
         self._timelines: KnownTimelines | None = None
+        self._first_vote: FirstVote | None = None
         self._bad_message_us: int | None = None
         self._stale_nodes: set[int] = set()
         self._forked: dict[int, tuple[int, int]] = {}
@@ -116,18 +119,21 @@ class Identities:
         """
         self._engine, self._fs, self._cure, self._end = engine, fs, cure, end
         self._first_round = engine.wal.first_round
-        engine.links.on_duplicate = _log_duplicate
+        engine.links.on_duplicate = self._duplicate_reported
         engine.on_bad_message = self._log_bad_message
 
     def remember(self) -> None:
         """Load, and from now on save, the number of the last durable group commit that each peer
         has reported, so that an outdated copy of a peer's disk is recognized after a restart too.
-        Call this after `attach`.
+        Also delay this process's first vote until it would have heard of a clone. Call this after
+        `attach`.
 
         Nodes that run without fsync must not call it: after a power loss, each would take the
         others for outdated copies.
         """
+        assert self._engine is not None
         self._saved, self._remembers = read_rounds(self._fs), True
+        self._first_vote = FirstVote(self._engine)
         self._save_later()
 
     def keep_timelines(self) -> None:
@@ -311,6 +317,8 @@ class Identities:
                 links.heard_rounds[node] = theirs.first_round  # A clone may have come further.
             links.tell_rounds(node, wanted=theirs.first_round is not None)
             links.allow_commit_notices(node, allowed=bool(theirs.features & COMMIT_NOTICES))
+        if self._first_vote is not None:
+            self._first_vote.peer_connected()
         if self._timelines is not None:
             self._timelines.await_frame(node)
             _introduce(self._timelines, theirs)
@@ -389,6 +397,9 @@ class Identities:
         then any new peer would fork the cluster.
         """
         assert self._engine is not None
+        is_clone = theirs.knows is not None and theirs.knows.directory == mine.replica.directory
+        if is_clone and self._first_vote is not None:
+            self._first_vote.clone_reported()
         reason = (
             f"{text}. This directory is a copy of that one, and must never be used in this "
             "cluster. A further node needs an id of its own, and an empty directory. For a staging "
@@ -449,6 +460,18 @@ class Identities:
         if told != second.incarnation and self._accepted[node].first_round is not None:
             links.send_frame(node, frames.DUPLICATE_NODE, [address.encode()[:_ADDRESS_BYTES_MAX]])
 
+    def _duplicate_reported(self, sender: ReplicaId, address: bytes) -> None:
+        """Handle the news that the peer `sender` has refused another process with this node's id,
+        which came from `address`."""
+        if self._first_vote is not None:
+            self._first_vote.clone_reported()
+        log.warning(
+            "another process has this node.id",
+            refused_by=sender.node,
+            comes_from=address[:_ADDRESS_BYTES_MAX].decode(errors="replace"),
+            action="This one stays while it answers. Stop the other one: was this machine cloned?",
+        )
+
 
 def _introduce(known: KnownTimelines, peer: Hello) -> None:
     own = None if peer.timelines is None else peer.timelines.get(peer.replica, ())
@@ -459,12 +482,3 @@ def _which_directory(hello: Hello, known: PeerProcess | None) -> str:
     if known is not None and known.directory == hello.replica.directory:
         return "a directory that was copied from it"
     return f"directory {hello.replica.directory.hex()}"
-
-
-def _log_duplicate(sender: ReplicaId, address: bytes) -> None:
-    log.warning(
-        "another process has this node.id",
-        refused_by=sender.node,
-        comes_from=address[:_ADDRESS_BYTES_MAX].decode(errors="replace"),
-        action="This one stays while it answers. Stop the other one: was this machine cloned?",
-    )

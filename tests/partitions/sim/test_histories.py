@@ -130,9 +130,9 @@ def test_a_topic_that_only_the_latest_snapshot_has_continues_in_new_terms():
     latest.kill()
     start(cluster, 2, seconds=5)
     write(cluster, b"new", "late")
-    start(cluster, 3, seconds=5)
     logs = [each.log.last()[:2] for each in cluster.replicas("late", 0).values()]
     assert min(term for _, term in logs) > 1 << 20, "an old term is used again"
+    start(cluster, 3, seconds=5)
     assert_equal_replicas(cluster, "late")
     assert read(cluster, "late") == [b"new"]
 
