@@ -11,7 +11,8 @@
   them. `client_connections` has both ends of those connections, and `protection` their secrets and
   TLS.
 - `etcd` is the port for clients of etcd's API.
-- `snapshots` saves and restores files, and `copying` copies into a running store.
+- `snapshots` saves and restores files, and `copying` copies into a running store. `salvage` advises
+  on a directory that an interrupted write has damaged.
 - `threads` runs a store for programs without trio, and `options` has the types of their options.
   `signals` lets such a program exit while its store is still opening.
 - `calls` makes callbacks awaitable, and `background` runs tasks beside a `with` block.

@@ -22,6 +22,7 @@ from metadata.host.member import LocalStore
 from metadata.host.on_failure import on_trio
 from metadata.host.peers import StorePeers, checked_moves
 from metadata.host.protection import Protection
+from metadata.host.salvage import refuse_interrupted_write
 from metadata.rpc import Rpc
 from metadata.store import arguments
 from metadata.store.errors import Closed
@@ -167,6 +168,8 @@ class _Supervisor:
                     reason = full_disk.lack_of_space(error, fs)
                     if reason:
                         full_disk.remove_unfinished_snapshots(fs)
+                    if self.store is None:
+                        await refuse_interrupted_write(error, fs.root, opened.peers.is_syncobj)
                     if not (reason and self.may_reopen and self.store):
                         raise
                     if reason != self.store._calls.outage:  # The log may be on the same disk.

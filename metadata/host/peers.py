@@ -84,7 +84,7 @@ class StorePeers:
         """Load the members' last known addresses from the data directory. `address` is this
         member's own address, and `moved` maps old addresses to new ones for members that have moved
         (validated by `checked_moves`). With `is_syncobj`, messages name the calls of a SyncObj."""
-        self._is_syncobj = is_syncobj
+        self.is_syncobj = is_syncobj
         self._add = "addNodeToCluster" if is_syncobj else "add_member"
         self._moved = moved or {}
         self._address = normal(address)
@@ -158,7 +158,7 @@ class StorePeers:
                 nursery.start_soon(self._ask_whether_moved, other, connections)
         if self._was_listed_at != self._address:
             wrong = f"this is the directory of the member at {listed_at}, not {self._address}"
-            if self._is_syncobj:
+            if self.is_syncobj:
                 raise Misconfigured(
                     f"{wrong}. To move it, call `removeNodeFromCluster` and `addNodeToCluster` at "
                     "a running member, and start this one with an empty directory. To only bind "

@@ -4,7 +4,8 @@ The write-ahead log is in `raftlog.wal`, whose rules hold here too.
 
 - `fs` is the operating system's file system, and `access` explains its errors. `preallocation`
   corrects the free space of XFS. `reserve` keeps spare file descriptors, and `overlay` lets tools
-  open a directory without changing it.
+  open a directory without changing it. `interrupted_write` uses that to read past damage that
+  earlier releases could cause.
 - `properties` identifies and locks the directory. `stale_directory` marks one that has gone back to
   an earlier state, and `tickets` lets a process prove that it can write to one.
 - `known_peers`, `peer_addresses` and `peer_rounds` store what a node knows about its peers.

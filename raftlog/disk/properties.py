@@ -373,8 +373,10 @@ class DirectoryLock:
     and has the process id of the last holder.
     """
 
-    def __init__(self, root: str | os.PathLike[str]) -> None:
+    def __init__(self, root: str | os.PathLike[str], *, writes_pid: bool = True) -> None:
+        """Without `writes_pid`, the lock file keeps its content."""
         self._path = Path(root) / LOCK_NAME
+        self._writes_pid = writes_pid
         self._fd = -1
 
     def acquire(self) -> None:
@@ -402,8 +404,9 @@ class DirectoryLock:
         try:
             # After a power cut, XFS may have no free block until its space has been measured.
             OsFileSystem(self._path.parent).free_bytes()
-            os.ftruncate(fd, 0)
-            os.pwrite(fd, f"{os.getpid()}\n".encode(), 0)
+            if self._writes_pid:
+                os.ftruncate(fd, 0)
+                os.pwrite(fd, f"{os.getpid()}\n".encode(), 0)
         except OSError as error:
             os.close(fd)
             explain(error, str(self._path))

@@ -261,13 +261,13 @@ def _refuse_dev_folder(folder: Path) -> None:
 
 
 @contextmanager
-def locked(data: Path) -> Iterator[None]:
+def locked(data: Path, *, writes_pid: bool = True) -> Iterator[None]:
     """Hold the lock of a data directory, so that no broker or member can run on it meanwhile."""
     from raftlog.disk.fs import OsFileSystem
     from raftlog.disk.properties import DirectoryLock, read_properties
 
     read_properties(OsFileSystem(data))  # first, so that no other directory gets a lock file
-    with DirectoryLock(data):
+    with DirectoryLock(data, writes_pid=writes_pid):
         yield
 
 
@@ -281,6 +281,10 @@ def machine_errors(data: Path) -> Iterator[None]:
     except (Misconfigured, Inaccessible) as error:
         raise PreconditionFailed(f"{data}: {error}") from error
     except CorruptLog as error:
+        from metadata.host.salvage import advice_on_interrupted_write
+
+        if advice := advice_on_interrupted_write(data):
+            raise PreconditionFailed(f"{data}: {advice}") from error
         raise PreconditionFailed(
             f"{data}: its write-ahead log cannot be trusted, so nothing can be recovered from it: "
             f"{error}"

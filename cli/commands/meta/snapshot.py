@@ -21,7 +21,7 @@ from cli.shared_options import (
     output_option,
 )
 from cli.terminal.output import emit_record
-from partitions.tools.errors import Failed, PreconditionFailed
+from partitions.tools.errors import Failed, Invalid, PreconditionFailed
 
 if TYPE_CHECKING:
     from metadata.store.values import Saved
@@ -42,32 +42,45 @@ def snapshot() -> None:
     help="Read the data directory of a stopped member or broker, instead of a running store.",
 )
 @also_spelled("directory", "--directory")
+@click.option(
+    "--salvage",
+    is_flag=True,
+    help="With --data-dir: read past a write of the log that Ctrl-C or another exception has "
+    "interrupted in release 0.11.0 or earlier. Other damage is still refused.",
+)
 @output_option
 @members_options
-def save(file: Path, directory: Path | None, output: str, members: StoreTarget) -> None:
+def save(
+    file: Path, directory: Path | None, salvage: bool, output: str, members: StoreTarget
+) -> None:
     """Save a consistent copy of keys, history and leases. Writes are not blocked.
 
     FILE appears only once it is complete, and replaces an older file. If no majority of the members
     is available, or with --data-dir, the snapshot has only what one member knows, and is marked as
     stale.
     """
+    if salvage and directory is None:
+        raise Invalid("--salvage needs --data-dir")
     try:
         if directory is None:
             saved = use(members, lambda store: store.save(file))
         else:
-            saved = _save_directory(directory, file)
+            saved = _save_directory(directory, file, salvage)
     except OSError as error:
         raise Failed(f"cannot write {file}: {error.strerror or error}") from error
     emit_record(output, {"file": str(file), "bytes": int(saved), "stale": saved.stale})
 
 
-def _save_directory(directory: Path, file: Path) -> Saved:
+def _save_directory(directory: Path, file: Path, salvage: bool) -> Saved:
     import trio
 
     from cli.commands.cluster.recover import locked
+    from metadata.host.salvage import advice_on_interrupted_write
     from metadata.host.snapshots import save_parts
+    from partitions.recover.copies import WAL_DIRECTORY
     from partitions.recover.store import saved_parts
     from raftlog.disk.fs import OsFileSystem
+    from raftlog.disk.interrupted_write import without_interrupted_write
     from raftlog.errors import CannotSave, CorruptLog, Misconfigured
 
     async def each(parts: Iterator[bytes]) -> AsyncGenerator[bytes, None]:
@@ -76,9 +89,15 @@ def _save_directory(directory: Path, file: Path) -> Saved:
 
     configure("text", "stderr")
     try:
-        with locked(directory), saved_parts(OsFileSystem(directory)) as parts:
-            return trio.run(save_parts, each(parts), file)
-    except (Misconfigured, CannotSave, CorruptLog) as error:
+        with locked(directory, writes_pid=not salvage):
+            fs = OsFileSystem(directory)
+            salvaged = without_interrupted_write(fs, WAL_DIRECTORY) if salvage else None
+            with saved_parts(salvaged or fs) as parts:
+                return trio.run(save_parts, each(parts), file)
+    except CorruptLog as error:
+        advice = None if salvage else advice_on_interrupted_write(directory)
+        raise PreconditionFailed(f"{directory}: {advice or error}") from error
+    except (Misconfigured, CannotSave) as error:
         raise PreconditionFailed(f"{directory}: {error}") from error
 
 
