@@ -25,6 +25,7 @@ from partitions.ops.health import CertificateExpiry
 from partitions.replicas.draining.decision import STAYS_READY, DrainReason
 from partitions.replicas.draining.hand_over import Draining
 from raftlog.engine.network.certificates import EXPIRES_SOON
+from raftlog.engine.network.identities import REPAIR_A_SPLIT
 from raftlog.engine.network.refusals import PeerRefusal
 
 DELAY_TOPICS_MAX = 20
@@ -305,8 +306,8 @@ def of_refusals(refusals: Iterable[tuple[int, PeerRefusal]]) -> Iterator[HealthW
             yield HealthWarning(
                 HealthCause.STALE_DIRECTORY,
                 f"broker {node} was refused in the last minute, because it is in another history "
-                "of this cluster, as after a restore from snapshots; see its log, and `quorate "
-                "cluster recover --restored-as` in the manual",
+                "of this cluster, as after a broker has run beside its clone, or brokers were "
+                f"started on snapshots; {REPAIR_A_SPLIT}",
             )
         elif refusal is PeerRefusal.ACCUSER:
             yield HealthWarning(

@@ -74,6 +74,8 @@ ALONE_US: Final = 2_000_000
 directories. It then exits after this time, unless it has reached some peer by then."""
 BAD_MESSAGES_US: Final = 10_000_000
 """At most one invalid Raft message is logged in this time."""
+REPAIR_A_SPLIT: Final = 'see "Repair a split cluster" in docs/operate/replace.md'
+"""Where logs and health warnings send the operator of a cluster that has forked."""
 _FIELD_BYTES: Final = 32
 """In the handshake message, the key and the length prefix of one additional CBOR field take at most
 this many bytes."""
@@ -276,11 +278,12 @@ class Identities:
         reason = (
             f"node {node} is in another history of this cluster: two processes of node {copied} "
             "have run on copies of one directory, and both have taken part in elections, as after "
-            "a restore from snapshots or beside a clone"
+            "a restore from snapshots or beside a clone. The two sides can no longer be merged: "
+            f"{REPAIR_A_SPLIT}"
         )
         if is_left_behind:
             reason += (
-                ". The two can no longer be merged. If that side was started by mistake, stop "
+                ". This side has the original. If the other side was started by mistake, stop "
                 "it. If it is to stay, with the writes that it has acknowledged, this directory "
                 f"counts as a lost disk. {self._cure}. A restore cannot join the two histories "
                 "either: before one, put the snapshots of all nodes in place again, which gives up "
@@ -371,22 +374,15 @@ class Identities:
         return process._replace(round=0) if is_clone else process
 
     def _check_own(self, mine: Hello, theirs: Hello, against: PeerRefusal | None) -> None:
-        node, known = theirs.replica.node, theirs.knows
-        duplicate = (
-            f"node {node} is connected to another process with node.id {mine.replica.node}, which "
-            "was there first and stays: two brokers have the same node.id"
-        )
-        if is_duplicate(mine, known):
-            self._meet_duplicate(mine, theirs, duplicate, against)
+        if is_duplicate(mine, theirs.knows):
+            self._meet_duplicate(mine, theirs, against)
         if against is PeerRefusal.FORK:
             self._refuse_fork(theirs, mine.replica.node, is_left_behind=is_first(mine, theirs))
         if against is not None:
-            self._found_stale_directory(node)
+            self._found_stale_directory(theirs.replica.node)
             raise PeerFault(self._given_up)
 
-    def _meet_duplicate(
-        self, mine: Hello, theirs: Hello, text: str, against: PeerRefusal | None
-    ) -> NoReturn:
+    def _meet_duplicate(self, mine: Hello, theirs: Hello, against: PeerRefusal | None) -> NoReturn:
         """Raise PeerFault for a peer that is already connected to another process with this node's
         id, and decide whether this process must exit.
 
@@ -394,27 +390,41 @@ class Identities:
         copy. If it started first, it exits only when it has reached no peer at all: it might
         otherwise go on to form a majority of its own, with a peer that has met neither process.
         Handshakes that are under way get a moment to finish, unless the other process has voted:
-        then any new peer would fork the cluster.
+        then any new peer would fork the cluster. If this process has a peer and the other one has
+        voted, the cluster has forked already, and stopping either of them would not mend it.
         """
         assert self._engine is not None
         is_clone = theirs.knows is not None and theirs.knows.directory == mine.replica.directory
         if is_clone and self._first_vote is not None:
             self._first_vote.clone_reported()
+        duplicate = (
+            f"node {theirs.replica.node} is connected to another process with node.id "
+            f"{mine.replica.node}"
+        )
+        other_stays = (
+            f"{duplicate}, which was there first and stays: two brokers have the same node.id"
+        )
         reason = (
-            f"{text}. This directory is a copy of that one, and must never be used in this "
+            f"{other_stays}. This directory is a copy of that one, and must never be used in this "
             "cluster. A further node needs an id of its own, and an empty directory. For a staging "
             "clone of all brokers, see `quorate cluster recover --restored-as`"
         )
         if not is_first(mine, theirs):
-            if against is not None:
-                self._give_up(reason)
-                raise PeerFault(reason)
-        elif (other := views(mine, theirs)[1][0]).first_round >= (mine.first_round or 0):
+            if against is None:
+                raise PeerFault(f"{other_stays}. Stop this one")
+            self._give_up(reason)
+            raise PeerFault(reason)
+        is_original = f"{duplicate}: two brokers have the same node.id. This one has started first"
+        other = views(mine, theirs)[1][0]
+        if self._is_alone() and other.first_round >= (mine.first_round or 0):
             if other.has_voted and not self._accepted:
                 self._give_way(reason)
             reactor = self._engine.reactor
             reactor.call_at(reactor.now_us() + LAST_HELLO_US, partial(self._give_way, reason))
-        raise PeerFault(f"{text}. Stop this one")
+            raise PeerFault(f"{is_original}, but exits unless it reaches another peer now")
+        if against is PeerRefusal.FORK and not self._is_alone():
+            self._refuse_fork(theirs, mine.replica.node, is_left_behind=True)
+        raise PeerFault(f"{is_original}, and stays. Stop the other one")
 
     def _give_way(self, reason: str) -> None:
         if self._is_alone() and not self._given_up:
