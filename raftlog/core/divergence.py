@@ -76,6 +76,6 @@ def _diverged(replica: RaftReplica, index: int) -> Diverged:
         return Diverged(OfflineReason(text, OfflineCause.REWOUND))
     return Diverged(
         f"its leader has committed another entry {index} than this replica. Were the other brokers "
-        "restored from snapshots without `quorate cluster recover --restored-as`? This replica "
-        "must be re-replicated"
+        "restored from snapshots without `quorate cluster recover --restored-as`? Or has a broker "
+        "run beside its clone? This replica must be re-replicated"
     )

@@ -24,19 +24,20 @@ from partitions.testing.reading import visible
 from partitions.tools.admin import brokers, cluster_description, log_dirs
 from raftlog.codec import encode
 from raftlog.disk import peer_rounds, stale_directory
-from raftlog.engine.network import frames
+from raftlog.engine.network import first_vote, frames
 from raftlog.engine.network.handshake import (
     HELLO_BYTES_MAX,
     decode_hello,
     encode_hello,
     hello_bytes,
 )
-from raftlog.engine.network.identities import Identities
+from raftlog.engine.network.identities import REPAIR_A_SPLIT, Identities
 from raftlog.engine.network.refusals import PeerRefusal
 from raftlog.errors import Misconfigured
 from raftlog.messages import AppendReply
 from raftlog.testing.disk import PowerCut
 from raftlog.types import TERM_JUMP, ReplicaId
+from tests.levels import ROOT
 from tests.partitions.sim.stories import assert_catches, wait, within
 from tests.soak import first
 
@@ -527,6 +528,7 @@ def with_a_clone_that_has_voted(monkeypatch):
     for broker in original, clone, second, third:
         broker.start()
         wait(cluster, 1)
+    wait(cluster, 1)  # The clone delays its first vote.
     return cluster, original, third, cut_only
 
 
@@ -607,6 +609,34 @@ def test_a_cluster_that_a_clone_has_split_is_whole_after_a_disk_is_replaced(monk
     assert within(cluster, 30, lambda: 2 in cluster.replicas("t", 0))
     assert_equal_replicas(cluster)
     assert read(cluster) == [b"first", b"kept"]
+
+
+def test_the_logs_and_health_of_a_split_cluster_lead_to_its_repair(monkeypatch):
+    cluster, original, third, cut_only = with_a_clone_that_has_voted(monkeypatch)
+    (clone,), second = original.clones, cluster.brokers[2]
+    cut_only((1, 2))
+    wait(cluster, 1)
+    cluster.world.network.heal()
+    cluster.cut_link(clone.address, 3)
+    wait(cluster, 0.2)
+    assert original.running and clone.running
+    for broker, peer in (original, 2), (third, 2), (second, 3):
+        assert REPAIR_A_SPLIT in broker.mesh.refused[peer]
+        assert "Stop this one" not in broker.mesh.refused[peer]
+        warnings = " ".join(warning.text for warning in broker.broker.warnings())
+        assert REPAIR_A_SPLIT in warnings and PROCEDURE not in warnings
+    _, heading, rest = REPAIR_A_SPLIT.split('"')
+    assert f"# {heading}\n" in (ROOT / rest.removeprefix(" in ")).read_text()
+
+
+def test_an_original_whose_clone_has_not_voted_asks_to_stop_the_clone(monkeypatch):
+    monkeypatch.setattr(first_vote, "WAIT_US", 60_000_000)
+    cluster, original, _, cut_only = with_a_clone_that_has_voted(monkeypatch)
+    cut_only((1, 2))
+    wait(cluster, 1)
+    cut_only()
+    wait(cluster, 1)
+    assert original.running and original.mesh.refused[2].endswith("Stop the other one")
 
 
 def test_a_mutant_that_forgets_every_lost_peer_is_caught(monkeypatch):
