@@ -29,6 +29,7 @@ from cli.terminal.output import (
 from metadata.input.text import printable
 from partitions.tools import notices
 from partitions.tools.errors import Failed, Incomplete, Invalid, PreconditionFailed, error_fields
+from raftlog.whole_writes import complete_short_writes
 
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
@@ -242,6 +243,7 @@ def cli() -> None:
 
 def run_process() -> int:
     """Run the command line of this process, which must exit next, and return its exit code."""
+    complete_short_writes()
     code = main()
     if "jepsen" not in sys.modules:  # It runs users' modules, which may have files left to flush.
         gc.collect()  # This closes any client that is only left in a cycle.

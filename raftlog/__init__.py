@@ -38,7 +38,7 @@ The modules, by purpose:
 - Waiting and scheduling: `tasks`, `backoff`, `deadlines`, `timeouts`, `time_slices`.
 - Logging and measuring: `logs`, `log_writer`, `histogram`.
 - Helpers: `addresses`, `buffers`, `free_ports`, `volumes`, `thresholds`, `lazy_exports`,
-  `former_names`.
+  `former_names`, `whole_writes`.
 
 The core and the engine import none of trio, time, random, os and socket. A message never claims
 more than what is durable, a failed disk write ends the process, and every length is bounded.

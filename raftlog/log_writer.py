@@ -15,6 +15,8 @@ import time
 from collections import deque
 from collections.abc import Callable
 
+from raftlog.whole_writes import write_all
+
 WAITING_BYTES_MAX = 1024 * 1024
 STALLED_S = 1.0
 """`flush` gives up when the log's reader has accepted nothing for this long."""
@@ -113,11 +115,8 @@ class LogWriter:
         return lines
 
     def _write_all(self, data: bytes) -> bool:
-        while data:
-            try:
-                data = data[os.write(self._descriptor, data) :]
-            except BlockingIOError:  # another process has made the descriptor non-blocking
-                select.select([], [self._descriptor], [])
-            except OSError:
-                return False
+        try:
+            write_all(self._descriptor, data)
+        except OSError:
+            return False
         return True

@@ -17,6 +17,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from raftlog.disk.properties import LOCK_NAME
+from raftlog.whole_writes import write_all
 
 PREFIX = "quorate-dev-"
 LOCK_FILE = "dev.lock"
@@ -33,7 +34,7 @@ def locked_directory() -> Iterator[Path]:
     descriptor = os.open(draft, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        os.write(descriptor, f"{os.getpid()}\n".encode())
+        write_all(descriptor, f"{os.getpid()}\n".encode())
         draft.rename(directory / LOCK_FILE)
         yield directory
     finally:

@@ -14,6 +14,8 @@ from pathlib import Path
 from struct import Struct
 from typing import Final, NamedTuple
 
+from raftlog.whole_writes import write_all
+
 PAGE_BYTES: Final = 4096
 _HEAD: Final = Struct("<QQH")
 
@@ -58,7 +60,7 @@ class UndoLog:
             at = (page - first) * PAGE_BYTES
             old = content[at : at + PAGE_BYTES]
             parts += [_HEAD.pack(size, page, len(old)), old]
-        os.write(self._undo_log, b"".join(parts))
+        write_all(self._undo_log, b"".join(parts))
         self._noted.update(pages)
 
     def begin_sync(self) -> int:
@@ -76,7 +78,7 @@ class UndoLog:
         later = os.pread(self._undo_log, os.fstat(self._undo_log).st_size - begun, begun)
         os.ftruncate(self._undo_log, 0)
         if later:
-            os.write(self._undo_log, later)
+            write_all(self._undo_log, later)
 
     def close(self) -> None:
         os.close(self._undo_log)

@@ -58,5 +58,8 @@ if __name__ == "__main__":
     prefer_own_modules()
     from runpy import run_module
 
+    from raftlog.whole_writes import complete_short_writes
+
+    complete_short_writes()
     del sys.argv[0]
     run_module(sys.argv[0], run_name="__main__", alter_sys=True)

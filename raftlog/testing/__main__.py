@@ -23,6 +23,7 @@ from raftlog.testing.simulation.overrides import add_to, count, overridden, over
 from raftlog.testing.simulation.probes import SWEEP_SEEDS, missing
 from raftlog.testing.simulation.progress import SweepProgress
 from raftlog.testing.simulation.runner import FailedSeed, Summary, failure, run_many
+from raftlog.whole_writes import complete_short_writes
 
 MONTH_S = 30 * 24 * 3600
 
@@ -212,6 +213,7 @@ def _seconds(text: str) -> float:
 
 
 if __name__ == "__main__":
+    complete_short_writes()
     try:
         code = main()
         sys.stdout.flush()

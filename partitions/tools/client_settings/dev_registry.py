@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from partitions.tools.client_settings import profiles
+from raftlog.whole_writes import write_all
 
 URL_BYTES_MAX: Final = 256
 
@@ -36,7 +37,7 @@ def published(url: str) -> Iterator[None]:
         # Lock and fill the file before it gets its name, so that readers never see it unlocked or
         # half written. A crash releases the lock, which invalidates the URL.
         fcntl.flock(file, fcntl.LOCK_EX)
-        file.write(url.encode())
+        write_all(file.fileno(), url.encode())
         draft.replace(path)
         try:
             yield
