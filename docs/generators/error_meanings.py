@@ -45,7 +45,8 @@ MEANINGS: dict[ErrorCode, Meaning] = {
     ),
     ErrorCode.LEADER_NOT_AVAILABLE: Meaning(
         "No leader of the partition is known: the partition is new, or an election is pending. Or "
-        "the batch follows a refused one: the client sends both again.",
+        "the batch follows a refused one, or its producer is unknown and begins above sequence 0: "
+        "the client sends its batches again, in order.",
         "Wait. If it persists, `quorate cluster status` names the missing brokers.",
     ),
     ErrorCode.NOT_LEADER_OR_FOLLOWER: Meaning(

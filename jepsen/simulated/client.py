@@ -10,7 +10,6 @@ from typing import Any, Final
 
 from jepsen.clients.client import Failed, Unknown, number_in
 from partitions.client import ClientError
-from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
 from partitions.testing.client import ProducerIdentity, SimClient
 from partitions.testing.cluster import SimCluster
@@ -77,8 +76,6 @@ class QueueClient:
         self._timestamps = Random(f"times/{cluster.seed}/{number}").choice(list(Timestamps))
         self._identity = ProducerIdentity()
         self._sequences = dict.fromkeys(range(PARTITIONS), 0)
-        self._acknowledged: set[tuple[int, int]] = set()
-        """The producer id and the partition of each acknowledged batch."""
         self._keys: list[int] = []
 
     def begin_sequences_at(self, sequence: int) -> None:
@@ -163,7 +160,7 @@ class QueueClient:
         parts = [values[at : at + size] for at in range(0, len(values), size)]
         batches = [self._batch(key, part) for part in parts]
         if self._idempotent:
-            bases = await self._send_in_sequence(key, batches)
+            bases = await self._producer.pipeline(TOPIC, key, batches)
         else:
             bases = [await self._send_once(key, *batches)]
         return [
@@ -171,27 +168,6 @@ class QueueClient:
             for part, base in zip(parts, bases, strict=True)
             for n, _ in enumerate(part)
         ]
-
-    async def _send_in_sequence(self, key: int, batches: list[bytes]) -> list[int]:
-        """Pipeline an idempotent producer's batches, and return their base offsets or -1.
-
-        As in Kafka, a partition accepts any sequence number from a producer that it does not know.
-        A broker that becomes the leader between a producer's first batches therefore takes a later
-        one, and then refuses the retry of the first. Anywhere else, that refusal is an anomaly.
-        """
-        writer = self._identity.producer_id, key
-        is_first = len(batches) > 1 and writer not in self._acknowledged
-        leader = self._cluster.leader(TOPIC, key) if is_first else None
-        try:
-            bases = await self._producer.pipeline(TOPIC, key, batches)
-        except ClientError as error:
-            may_be_overtaken = is_first and self._cluster.leader(TOPIC, key) is not leader
-            if may_be_overtaken and error.code is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
-                return [-1] * len(batches)
-            raise
-        if max(bases) >= 0:
-            self._acknowledged.add(writer)
-        return bases
 
     async def _send_once(self, key: int, batch: bytes) -> int:
         try:

@@ -11,7 +11,8 @@ A batch passes these stages, and is copied if it has to wait in the second or th
 1. `accepted` checks its size, CRC and records, and recompresses it.
 2. `schema_checks` looks up its schemas, if the topic validates them.
 3. `transactional_batches` has the transaction coordinator admit it, if it opens a transaction here.
-4. The replica appends it, unless it follows a refused batch (`refused_batches`).
+4. The replica appends it, unless it follows a refused batch (`refused_batches`), or may have
+   overtaken its producer's first (`unknown_producers`).
 
 While this broker is handing over a leadership, the response to a refused batch waits until the new
 leader is known. The client then continues there at once, instead of retrying here after its
@@ -184,6 +185,9 @@ class _Produce(Gather[schema.ProduceResponse]):
                 header = _readable(part.records)
                 if header is not None:
                     self.note_refused(name, part.index, header, error.code)
+                    if topic is None:
+                        now_us = self._services.reactor.now_us()
+                        self._services.unknown_producers.note_missing_topic(header, now_us)
         return schema.TopicProduceResponse(
             name=wanted.name, topic_id=wanted.topic_id, partition_responses=answers
         )
@@ -363,15 +367,14 @@ class _Produce(Gather[schema.ProduceResponse]):
         answer: _Part,
     ) -> None:
         answer.log_start_offset = replica.log_start_offset
-        # If the previous batch was refused, this one must not be appended before it
-        # (`refused_batches`). A partition that knows the producer sees a gap by itself, and only
-        # the error code is replaced below. One that does not know it would accept any sequence
-        # number, so the batch is refused here.
-        after_refused = self._code_after_refused(replica, header)
-        if after_refused is not None and not replica.knows_producer(header.producer_id):
-            raise _follows_refused(after_refused, header)
-        if self.transactional is not None and header.transactional:
-            self.transactional.check_first_sequence(replica, header)
+        # A partition that knows the producer sees a gap in its sequence by itself. If a refused
+        # batch has left that gap, only the error code is replaced below (`refused_batches`).
+        after_refused: ErrorCode | None = None
+        if header.base_sequence >= 0:
+            origin = (self._context.connection_id, replica.topic, replica.partition)
+            after_refused = self._services.refused_batches.error_after(origin, header)
+            if not replica.knows_producer(header.producer_id):
+                self._check_unknown_producer(replica, header, after_refused)
         answer.error_code = _OPEN_CODE
         answer.error_message = _OPEN_MESSAGE
         size = len(records)
@@ -387,16 +390,29 @@ class _Produce(Gather[schema.ProduceResponse]):
         else:
             self.fill(topic, answer, outcome, size)
 
-    def _code_after_refused(self, replica: Replica, header: BatchHeader) -> ErrorCode | None:
-        """Return the error for a batch that directly follows a refused one, or else None.
+    def _check_unknown_producer(
+        self, replica: Replica, header: BatchHeader, after_refused: ErrorCode | None
+    ) -> None:
+        """Raise KafkaError if the batch may have overtaken an earlier one of its producer.
 
-        Appending it would leave a gap in the producer's sequence.
+        The partition does not know the producer, so it would accept any sequence number.
         """
-        refused = self._services.refused_batches
-        if header.base_sequence <= 0 or not len(refused):
-            return None
-        origin = (self._context.connection_id, replica.topic, replica.partition)
-        return refused.error_after(origin, header)
+        # Ask first, so that a batch which is refused below for another reason is not refused again.
+        # With acks=0, the client would not hear of a refusal, and never retry.
+        is_admitted = True
+        if header.base_sequence > 0 and self._acks != NONE:
+            now_us = self._services.reactor.now_us()
+            is_admitted = self._services.unknown_producers.admits(replica.group, header, now_us)
+        if after_refused is not None:  # also at sequence 0, to which the numbers wrap
+            raise _follows_refused(after_refused, header)
+        if self.transactional is not None and header.transactional:
+            self.transactional.check_first_sequence(header)
+        if not is_admitted:
+            raise KafkaError(
+                ErrorCode.LEADER_NOT_AVAILABLE,
+                f"producer {header.producer_id} is unknown to this partition, and begins at "
+                f"sequence {header.base_sequence}: send the batch again, after any earlier ones",
+            )
 
     def note_refused(
         self, topic: str, partition: int, header: BatchHeader, error: ErrorCode

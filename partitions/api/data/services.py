@@ -11,6 +11,7 @@ from partitions.api.data.idle_delays import IdleDelays
 from partitions.api.data.refused_batches import RefusedBatches
 from partitions.api.data.schema_checks import SchemaChecks
 from partitions.api.data.transactional_batches import WaitingBatches
+from partitions.api.data.unknown_producers import UnknownProducers
 from partitions.api.framework.byte_budget import ByteBudget
 from partitions.api.framework.leadership import PartitionLeadership
 from partitions.api.framework.services import BaseServices, Partitions
@@ -37,5 +38,6 @@ class DataServices(BaseServices):
     schemas: SchemaChecks
     sent_ends: SentEnds = field(default_factory=SentEnds)
     refused_batches: RefusedBatches = field(default_factory=RefusedBatches)
+    unknown_producers: UnknownProducers = field(default_factory=UnknownProducers)
     idle_delays: IdleDelays = field(default_factory=IdleDelays)
     waiting_batches: WaitingBatches = field(default_factory=WaitingBatches)

@@ -155,11 +155,10 @@ class TransactionalBatches:
                 f"but they come from producers {self._producer.id} and {producer.id}",
             )
 
-    def check_first_sequence(self, replica: Replica, header: BatchHeader) -> None:
+    def check_first_sequence(self, header: BatchHeader) -> None:
         """Under KIP-890, raise KafkaError unless a producer that is new to the partition begins at
         sequence 0. Otherwise its earlier batches would be missing from the transaction."""
-        is_later = self._version >= ADDS_VERSION and header.base_sequence != 0
-        if is_later and not replica.knows_producer(header.producer_id):
+        if self._version >= ADDS_VERSION and header.base_sequence != 0:
             raise KafkaError(
                 ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
                 f"producer {header.producer_id} starts at sequence {header.base_sequence}, not 0",

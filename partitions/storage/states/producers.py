@@ -7,9 +7,10 @@ log then confirms it; if the entry was never written, the log's next entry remov
 table.
 
 The checks are Kafka's since KIP-360: an unknown producer may begin at any sequence, because the
-topic may be new, or the producer was inactive for too long. So an unknown producer must not have
-batches in the log: the table always covers the log up to its end (also after recovery, truncation
-and snapshots), and trims do not change it.
+topic may be new, or the producer was inactive for too long. (Produce first has it retry such a
+batch: see `partitions.api.data.unknown_producers`.) So an unknown producer must not have batches in
+the log: the table always covers the log up to its end (also after recovery, truncation and
+snapshots), and trims do not change it.
 
 The table is limited by `producers_max`, and by inactivity (see `expiry`). Producers are dropped
 only at entries, never by a replica's own clock. Those that stand for delay topics never expire

@@ -18,9 +18,7 @@ from tests.partitions.sim.stories import within
 PIPELINED = 1
 
 
-@pytest.mark.parametrize("has_election", [False, True])
-@pytest.mark.parametrize("is_new", [False, True])
-def test_only_a_new_producers_batches_may_overtake_each_other_at_an_election(is_new, has_election):
+def test_a_refused_sequence_fails_the_run_also_for_a_new_producer_at_an_election():
     cluster = SimCluster(1, whole_trace=False)
     cluster.start()
     cluster.run(cluster.all_alive())
@@ -28,19 +26,13 @@ def test_only_a_new_producers_batches_may_overtake_each_other_at_an_election(is_
     assert within(cluster, 20, lambda: cluster.leader(TOPIC, 0))
     client = QueueClient(cluster, PIPELINED, 0, None)
 
-    def send():
-        return cluster.run(client.invoke("send", [["send", 0, 1], ["send", 0, 2]]))
-
     async def refuse(topic, partition, batches):
-        if has_election:
-            cluster.leader(topic, partition).kill()
+        cluster.leader(topic, partition).kill()
         raise ClientError.of(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, "a gap")
 
-    if not is_new:
-        send()
     client._producer.pipeline = refuse
-    with pytest.raises(Unknown if is_new and has_election else ClientError):
-        send()
+    with pytest.raises(ClientError):
+        cluster.run(client.invoke("send", [["send", 0, 1], ["send", 0, 2]]))
 
 
 @pytest.mark.parametrize("is_replaced", [False, True])

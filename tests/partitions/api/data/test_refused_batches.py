@@ -9,6 +9,7 @@ import pytest
 
 from partitions.api.data.produce import SUCCESSOR_WAIT_US
 from partitions.api.data.refused_batches import KEPT_MAX, RefusedBatches
+from partitions.api.data.unknown_producers import UnknownProducers
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import parse_header
 from partitions.storage.errors import OutOfOrderSequence
@@ -21,7 +22,9 @@ AGAIN = ErrorCode.LEADER_NOT_AVAILABLE
 
 
 @pytest.fixture
-def services() -> FakeServices:
+def services(monkeypatch: pytest.MonkeyPatch) -> FakeServices:
+    """Unknown producers begin anywhere, as when the table of their refusals is full."""
+    monkeypatch.setattr(UnknownProducers, "admits", lambda *_: True)
     return FakeServices()
 
 

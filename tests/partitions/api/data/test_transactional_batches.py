@@ -157,7 +157,8 @@ def test_one_question_is_asked_for_a_request_whatever_it_has() -> None:
 
 
 @pytest.mark.parametrize(
-    ("version", "code"), [(11, 0), (12, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)]
+    ("version", "code"),
+    [(11, ErrorCode.LEADER_NOT_AVAILABLE), (12, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)],
 )
 def test_with_kip_890_a_new_producer_begins_at_sequence_0(version: int, code: int) -> None:
     broker = Broker()
