@@ -23,6 +23,8 @@ from confluent_kafka import (
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from jepsen.clients.client import Failed, Unknown, Unsuitable, number_in
+from jepsen.clients.new_producer import NewProducers
+from partitions.client.sockets import run
 
 SEND_S: Final = 5.0
 """A record that is not acknowledged within this many seconds has an unknown outcome."""
@@ -106,10 +108,17 @@ class KafkaClient:
     A new client reads each partition that `assign` gives it from the beginning.
     """
 
-    def __init__(self, bootstrap: str, name: str = NAME, **more: Mapping[str, Any]) -> None:
-        """`more` has additional librdkafka settings, under the names `producer`, `consumer` and
-        `common`."""
+    def __init__(
+        self,
+        bootstrap: str,
+        name: str = NAME,
+        new_producers: NewProducers | None = None,
+        **more: Mapping[str, Any],
+    ) -> None:
+        """`new_producers` take over some sends from librdkafka. `more` has additional librdkafka
+        settings, under the names `producer`, `consumer` and `common`."""
         self._name = name
+        self._new_producers = new_producers
         settings: dict[str, Any] = {
             **more.get("common", {}),
             "bootstrap.servers": bootstrap,
@@ -157,7 +166,8 @@ class KafkaClient:
         done: list[Any] = []
         for what, parts in groupby(value, itemgetter(0)):
             if what == "send":  # all in flight together
-                done += self._send([(key, value) for _, key, value in parts])
+                records = [(key, value) for _, key, value in parts]
+                done += self._send_as_new_producer(records) or self._send(records)
             else:
                 for _ in parts:
                     done += self._poll()
@@ -184,6 +194,20 @@ class KafkaClient:
         if self._member:
             with suppress(KafkaException):  # the next owner then reads them again
                 self._consumer.commit()
+
+    def _send_as_new_producer(self, records: Sequence[tuple[int, int]]) -> list[Any] | None:
+        """Like `_send`, or return None if no new producer takes these records."""
+        keys = {key for key, _ in records}
+        if self._new_producers is None or len(keys) > 1:
+            return None
+        (key,) = keys
+        values = [value for _, value in records]
+        offsets = run(self._new_producers.send(*place(key, self._name), values, SEND_S))
+        if offsets is None:
+            return None
+        return [
+            ["send", key, [offset, value]] for offset, value in zip(offsets, values, strict=True)
+        ]
 
     def _send(self, records: Sequence[tuple[int, int]]) -> list[Any]:
         """Produce `records`, pairs of a partition's number and a value, and wait for their
@@ -273,5 +297,7 @@ class KafkaClient:
         records.setdefault(key, []).append([offset, number_in(message.value())])
 
     def close(self) -> None:
+        if self._new_producers is not None:
+            self._new_producers.close()
         self._producer.purge()
         self._consumer.close()

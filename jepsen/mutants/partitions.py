@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
+from partitions.api.data.unknown_producers import UnknownProducers
 from partitions.api.framework.controller_calls import ControllerCall
 from partitions.api.framework.leadership import PartitionLeadership
 from partitions.errors import ErrorCode
@@ -65,6 +66,13 @@ def accept_every_sequence(patch: Patch) -> None:
     """Plant a bug: the leader does not check sequence numbers, so a batch that a producer retries
     is appended twice."""
     patch.setattr(ProducerTable, "check", lambda self, header: ACCEPTED)
+
+
+@mutant(fault=10)
+def accept_any_first_sequence(patch: Patch) -> None:
+    """Plant a bug: a new leader stores a new producer's later batch at once, although the first
+    ones are still on their way to the former leader."""
+    patch.setattr(UnknownProducers, "admits", lambda self, group, header, now_us: True)
 
 
 @mutant(fault=10)

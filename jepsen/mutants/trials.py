@@ -112,6 +112,7 @@ LIVE: Final = (
     Trial("serve-what-is-not-committed", "live", "partition:one", LOST),
     Trial("read-without-a-quorum", "live", "freeze:one", "nonlinearizable", "register", "store"),
     Trial("accept-every-sequence", "live", "kill:one,partition:clients", "duplicate"),
+    Trial("accept-any-first-sequence", "live", "freeze:one", "int-nonmonotonic-send"),
     Trial("take-commits-of-zombies", "live", "pause:one", "zombie-commit", "offsets"),
     Trial(
         "serve-aborted-records", "live", "kill:one", "unexpected duplicate-copy G1a", "copy-once"

@@ -14,6 +14,7 @@ from jepsen.clients.blocking import BlockingClientAdapter, sockets
 from jepsen.clients.client import Client
 from jepsen.clients.groups import GroupClient
 from jepsen.clients.members import WorkloadGroup
+from jepsen.clients.new_producer import NewProducers
 from jepsen.clients.share_groups import ShareClient
 from jepsen.clients.subprocess_client import SubprocessClient
 from jepsen.clients.topics import TopicsClient
@@ -99,6 +100,8 @@ class KafkaClients:
         return kafka.KafkaClient(
             _bootstrap(brokers),
             name=self.name,
+            # They could not follow librdkafka's settings, such as acks=1.
+            new_producers=None if self.producer_settings else NewProducers(network, addresses),
             common=self.client_settings,
             producer=self.producer_settings,
         )
