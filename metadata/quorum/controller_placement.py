@@ -12,6 +12,7 @@ arguments, and returns node ids:
 
 from __future__ import annotations
 
+from collections.abc import Callable, Set
 from functools import partial
 from typing import Any
 
@@ -40,6 +41,8 @@ class ControllerPlacement:
     """Transfers the controller's role to a voter that is connected to more brokers."""
 
     def __init__(self, reactor: Reactor, rpc: Rpc, engine: Engine, app: MetadataReplica) -> None:
+        self.breaking_links: Callable[[], Set[int]] = frozenset
+        """Returns the brokers whose links to this one keep breaking. They count as unconnected."""
         self._task = PeriodicTask(reactor, "placement of the controller", self._look)
         self._rpc = rpc
         self._engine = engine
@@ -57,7 +60,8 @@ class ControllerPlacement:
     def _heard(self) -> set[int]:
         """Return the node ids of the metadata group's connected members, including this broker."""
         is_up = self._engine.reachability.is_up
-        return {v.node for v in members_of(self._app.group.node.configuration) if is_up(v)}
+        members = members_of(self._app.group.node.configuration)
+        return {member.node for member in members if is_up(member)} - self.breaking_links()
 
     def _serve(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         on_answer(RpcAnswer(sorted(self._heard())))

@@ -70,7 +70,6 @@ from partitions.ops.warnings import (
     of_grown_cluster,
     of_idle_delays,
     of_links,
-    of_lost_appends,
     of_minimum_replication,
     of_moves,
     of_refusals,
@@ -345,6 +344,7 @@ class Broker:
             dial_failure=transport.dial_failure,
             refuses=transport.refuses,
             probe=self._appends.probe,
+            incarnation=self.identities.incarnation,
         )
         self.draining = Draining(engine, self._conditions, self._appends)
         self._monitor = DrainMonitor(
@@ -378,6 +378,7 @@ class Broker:
         self.metadata.on_applied = self.control.members.answer_waiting
         self._conditions.on_undrained.append(manager.preferred.undrained)
         manager.preferred.has_bad_link = partial(self._conditions.has, PeerState.BAD_LINK)
+        self.control.placement.breaking_links = self._links.breaking.peers
         manager.on_assignment = self._reassignments.update
         self._assigned.on_delay_replica = self.delay_partitions.open
         self._marker.when_usable(LEADER_CLOCK, manager.files.tables.allow_times)
@@ -541,12 +542,12 @@ class Broker:
         among them, since anyone can find those in the metadata."""
         node, now_s = self.me.node, self.engine.reactor.wall_ms() / 1000
         hangs, delays = self.slow_disk.watch.hangs, self.delay_partitions.health()
+        links = self._links
         return [
             *self._outages(),
             *of_refusals(self.identities.refusals()),
             *self.slowness.warnings(),
-            *of_links(node, self._links.broken()),
-            *of_lost_appends(node, self._appends.peers()),
+            *of_links(node, links.broken(), self._appends.peers(), links.breaking.peers()),
             *of_draining(node, self.draining, self._monitor.decision.wait_us),
             *of_disk(node, hangs=hangs, is_behind=self.engine.write_back.is_held_back),
             *self._filling(),

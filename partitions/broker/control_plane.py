@@ -111,7 +111,7 @@ class ControlPlane:
         )
         source = MetadataSource(reactor, rpc, metadata)
         self._describer = QuorumDescriber(reactor, rpc, metadata, source)
-        self._placement = ControllerPlacement(reactor, rpc, engine, metadata)
+        self.placement = ControllerPlacement(reactor, rpc, engine, metadata)
         self.client, self.catch_up = client, CatchUps(reactor, client).ask
         self.quotas = ClientQuotas()
         visibility = TopicVisibility(
@@ -124,7 +124,7 @@ class ControlPlane:
 
     def start(self) -> None:
         """Register with the controller."""
-        self._placement.start()
+        self.placement.start()
         self.life.start()
 
     def is_controller(self) -> bool:

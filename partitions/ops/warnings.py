@@ -3,7 +3,7 @@ report."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from functools import partial
 from heapq import nsmallest
@@ -97,21 +97,30 @@ def of_addresses(node: int, former: Mapping[int, str]) -> Iterator[HealthWarning
         )
 
 
-def of_links(node: int, errors: Mapping[int, str]) -> Iterator[HealthWarning]:
-    """Warn about the peers that broker `node` cannot connect to, each given with the last error."""
-    for peer, error in sorted(errors.items()):
-        text = f"broker {node} cannot connect to broker {peer} ({error})"
+def of_links(
+    node: int, errors: Mapping[int, str], losing_appends: Collection[int], breaking: Collection[int]
+) -> Iterator[HealthWarning]:
+    """Warn once about each bad link of broker `node`.
+
+    `errors` has the last error for each peer that it cannot connect to. The peers `losing_appends`
+    get its heartbeats but not its appends, and the links to the peers `breaking` keep breaking.
+    Heavy loss of packets has the same signs as a wrong MTU, so the advice names both.
+    """
+    for peer in sorted({*errors, *losing_appends, *breaking}):
+        link = f"broker {node}: its link to broker {peer}"
+        if peer in errors and peer not in breaking:
+            text = f"broker {node} cannot connect to broker {peer} ({errors[peer]})"
+        elif peer in losing_appends:
+            text = (
+                f"{link} carries heartbeats, but no appends; check whether it loses packets at "
+                "random, or drops large ones (MTU)"
+            )
+        else:
+            text = (
+                f"{link} keeps breaking; check whether it loses packets at random, drops large "
+                "ones (MTU), or resets connections"
+            )
         yield HealthWarning(HealthCause.BROKEN_LINK, text)
-
-
-def of_lost_appends(node: int, peers: Iterable[int]) -> Iterator[HealthWarning]:
-    """Warn about the `peers` that get the heartbeats of broker `node`, but not its appends."""
-    for peer in peers:
-        yield HealthWarning(
-            HealthCause.BROKEN_LINK,
-            f"broker {node}: its link to broker {peer} carries heartbeats, but no appends; check "
-            "whether it drops large packets (MTU)",
-        )
 
 
 def of_draining(node: int, draining: Draining, wait_us: int) -> Iterator[HealthWarning]:

@@ -29,7 +29,8 @@ Judging replicas:
 - `reliability` decides whether a leader can rely on a replica, with the help of the brokers'
   notices (`draining.conditions`).
 - `isr`, `redundancy` and all leadership transfers use that judgement.
-- `broken_links` finds running brokers that are not connected to each other.
+- `broken_links` finds running brokers that are not connected to each other, and `breaking_links`
+  those that have to reconnect again and again.
 
 Disk space and periodic work:
 

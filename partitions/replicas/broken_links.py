@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 import structlog
 
 from metadata.rpc import TEXT, OnAnswer, Rpc, RpcAnswer
+from partitions.replicas.breaking_links import BreakingLinks
 from raftlog.boundary import PeriodicTask
 from raftlog.cbor_schema import BOOL, Int, Items, tuple_of
 from raftlog.engine import Engine
@@ -66,9 +67,11 @@ class LinkWatch:
         dial_failure: Callable[[int], DialFailure | None],
         refuses: Callable[[int], bool],
         probe: Callable[[int], bool],
+        incarnation: Callable[[int], int | None],
     ) -> None:
         """`brokers()` returns the registered brokers, and `refuses(node)` whether nothing listens
-        on a broker's peer port. `probe` is that of `LostAppends`."""
+        on a broker's peer port. `probe` is that of `LostAppends`, and `incarnation` that of
+        `BreakingLinks`."""
         self._engine = engine
         self._rpc = rpc
         self._brokers = brokers
@@ -78,6 +81,7 @@ class LinkWatch:
         self._heard_by_others: set[int] = set()
         self._since_us: dict[int, int] = {}
         self._broken: dict[int, str] = {}
+        self.breaking = BreakingLinks(engine.reachability, incarnation)
         rpc.serve(OPERATION, Items(Int(0), _PEERS_MAX), self._serve)
 
     def start(self) -> None:
@@ -110,6 +114,7 @@ class LinkWatch:
     def _look(self) -> None:
         self.start()
         now_us, (heard, failures) = self._engine.reactor.now_us(), self._report()
+        self.breaking.check(now_us)
         # A missing peer runs if it has responded to a handshake, or if another one hears it. A
         # broker that hears nobody cannot ask, and is more likely cut off than the only one left.
         errors = {

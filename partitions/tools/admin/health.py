@@ -452,9 +452,12 @@ def _quorum_lost(
     wanted = [row["id"] for row in rows if row["id"] is not None] if voters is None else voters
     reachable = sum(node in views for node in wanted)
     what = "brokers" if voters is None else "voters"
+    cause = f"{reachable} of {len(wanted)} {what} reachable"
+    if voters is not None and 2 * reachable > len(voters):
+        cause += " from here, but they have elected none (check the links between them)"
     return [
-        f"no controller: {reachable} of {len(wanted)} {what} reachable; nothing can be created "
-        "or changed, and this is the last known state"
+        f"no controller: {cause}; nothing can be created or changed, and this is the last known "
+        "state"
     ]
 
 

@@ -326,6 +326,11 @@ class Identities:
             self._timelines.await_frame(node)
             _introduce(self._timelines, theirs)
 
+    def incarnation(self, node: int) -> int | None:
+        """Return the incarnation of the last process that has connected as `node`, if any."""
+        hello = self._accepted.get(node)
+        return None if hello is None else hello.incarnation
+
     def closed(self, node: int) -> None:
         """Record that the connections to `node` are closed."""
         if self._timelines is not None:

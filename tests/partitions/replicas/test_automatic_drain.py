@@ -15,6 +15,7 @@ from partitions import wire
 from partitions.broker.operations import facts_of
 from partitions.client import CONTROLLER, ClientError, configs, topics
 from partitions.ops.health import readiness
+from partitions.replicas.breaking_links import BreakingLinks
 from partitions.replicas.draining import decision
 from partitions.replicas.draining.decision import next_wait_us
 from partitions.replicas.draining.lost_appends import LostAppends
@@ -93,13 +94,19 @@ def test_drawn_sicknesses_cause_no_anomaly(seed):
     [
         (SlowBroker, "is_starved", False, "starved", (2,), "unavailable-majority"),
         (StepDowns, "check", None, "mtu", (2,), "unavailable-majority"),
-        (LostAppends, "peers", [], "mtu-link", (1, 2), "wrong-health"),
         (decision, "_may_begin", True, "starved", (1, 2, 3), "flapping-leaders"),
     ],
 )
 def test_mutants_are_caught(monkeypatch, owner, method, result, fault, nodes, anomaly):
     monkeypatch.setattr(owner, method, lambda *_: result)
     assert anomaly in anomalies(SicknessDraw(fault, nodes, 2))
+
+
+@pytest.mark.guard
+def test_a_bad_link_that_neither_detector_names_is_caught(monkeypatch):
+    monkeypatch.setattr(LostAppends, "peers", lambda *_: [])
+    monkeypatch.setattr(BreakingLinks, "peers", lambda _: frozenset())
+    assert "wrong-health" in anomalies(SicknessDraw("mtu-link", (1, 2), 2))
 
 
 @pytest.mark.guard
@@ -151,7 +158,7 @@ def test_a_link_is_trusted_again_only_after_a_large_message():
     story.drop_large_packets(2, 2, both_ways=False)
     story.wait(100)
     assert "appends do not arrive" in said(story, 2, "draining")
-    assert all(f"link to broker {peer}" in said(story, 2, "broken_link") for peer in (1, 3))
+    assert all(f"to broker {peer} carries" in said(story, 2, "broken_link") for peer in (1, 3))
     assert not any(said(story, node, "writes_refused") for node in (1, 2, 3))
     story.cluster.heal()
     story.wait(80)
@@ -211,7 +218,7 @@ def test_a_leader_that_has_stepped_down_leads_again_only_when_its_link_works():
     terms = story.terms()
     story.wait(80)
     assert story.terms() == terms and not story.hand_overs
-    assert "link to broker 2" in said(story, 1, "broken_link")
+    assert "to broker 2 carries" in said(story, 1, "broken_link")
     story.cluster.heal()
     story.wait(70)
     assert leads(story, 1) and not said(story, 1, "broken_link")
@@ -225,7 +232,7 @@ def test_nothing_moves_if_nobody_can_meet_the_minimum_or_the_setting_is_off(auto
     story.drop_large_packets(1, 3, spared)
     story.wait(35)
     assert "min.insync.replicas" in said(story, 1, "writes_refused")
-    assert "link to broker 2" in said(story, 1, "broken_link") and story.terms() == terms
+    assert "to broker 2 carries" in said(story, 1, "broken_link") and story.terms() == terms
 
 
 def test_step_downs_that_do_not_help_become_rarer(monkeypatch):

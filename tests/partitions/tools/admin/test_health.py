@@ -175,7 +175,13 @@ def test_without_a_controller_the_reachable_voters_are_counted(
     alone = replace(WELL, controller=None, voters=voters)
     found = summarize(asked(REFUSED, alone, REFUSED))
     assert found["controller"] is None
-    assert found["reasons"][0].startswith(said)
+    assert found["reasons"][0].startswith(f"{said} reachable; ")
+
+
+def test_voters_that_are_reachable_and_elect_nobody_point_to_their_links() -> None:
+    view = replace(WELL, controller=None)
+    reason = summarize(asked(view, view, view))["reasons"][0]
+    assert "3 of 3 voters reachable from here, but they have elected none" in reason
 
 
 def test_an_observer_is_no_voter() -> None:
