@@ -8,6 +8,7 @@ has read to `receive`. Rules:
 - The number and the bytes of the requests in flight have bounds. The others wait, not yet encoded.
 - A timeout begins when all earlier requests are answered. If it ends, so does the connection.
 - A cancelled request is not sent. If it was sent already, its response is dropped.
+- A cancelled request still has its timeout. After that, the connection gets no new caller.
 - When a login is due, no further request is sent. The host logs in once all are answered.
 - When the connection ends, a request that was sent gets the cause, and any other gets `NotSent`.
 """
@@ -83,6 +84,8 @@ class RequestPipeline:
         self._in_flight_bytes = 0
         self._since_s = 0.0
         """The time at which the timeout of the oldest request in flight began."""
+        self._awaited_since_s = 0.0
+        """The time at which a caller last found that no other was waiting."""
         self._failure: Exception | None = None
 
     def add(self, call: AnyCall, now_s: float) -> None:
@@ -91,7 +94,7 @@ class RequestPipeline:
             call.finish(NotSent(self._failure))
             return
         if self.first_awaited() is None:  # nobody has been reading
-            self._since_s = now_s
+            self._awaited_since_s = now_s
         if call.request.API_KEY in LOGIN_APIS:
             self._unsent.appendleft(call)
         else:
@@ -155,7 +158,19 @@ class RequestPipeline:
         oldest = self.in_flight[0]
         # A caller that has left must not end the connection sooner than the next one would.
         awaited = self.first_awaited() or oldest
-        return self._since_s + max(oldest.timeout_s, awaited.timeout_s)
+        since_s = max(self._since_s, self._awaited_since_s)
+        return since_s + max(oldest.timeout_s, awaited.timeout_s)
+
+    def is_overdue(self, now_s: float) -> bool:
+        """Return whether all callers have left, and the oldest request's timeout has ended.
+
+        The host then closes the connection, unless input has arrived that nobody has read. Callers
+        that each give up early would otherwise use a dead connection for ever, because none of them
+        waits until `deadline_s`.
+        """
+        if not self.in_flight or self.first_awaited() is not None:
+            return False
+        return now_s >= self._since_s + self.in_flight[0].timeout_s
 
     def first_awaited(self) -> AnyCall | None:
         """Return the oldest request for which a caller still waits."""

@@ -134,13 +134,19 @@ class SocketConnection(ClientConnection):
     def is_closed(self) -> bool:
         """Return whether the connection can no longer be used."""
         with self._lock:
-            is_idle = not (self._closed or self._users or self._pipeline.in_flight)
-            if is_idle and self._has_responded and self._has_input():
+            if not (self._closed or self._users) and self._is_dead():
                 self.close()
             return self._closed
 
+    def _is_dead(self) -> bool:
+        """Return whether the connection has failed while no caller was there to notice it."""
+        if self._pipeline.in_flight:
+            return self._pipeline.is_overdue(time.monotonic()) and not self._has_input()
+        # No response is expected, so input means that the broker has closed the connection.
+        return self._has_responded and self._has_input()
+
     def _has_input(self) -> bool:
-        """Return whether the idle socket is readable, which means that the broker has closed it."""
+        """Return whether the socket is readable."""
         assert self._socket is not None
         try:
             socket.socket.recv(self._socket, 1, socket.MSG_PEEK)  # below TLS

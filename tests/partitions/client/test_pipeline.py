@@ -6,7 +6,9 @@ import math
 import socket
 import ssl
 import threading
+import time
 from contextlib import closing, contextmanager
+from types import SimpleNamespace
 
 import pytest
 import trio
@@ -14,7 +16,7 @@ import trio.testing
 import trustme
 
 from partitions import wire
-from partitions.client import NO_RETRY, Client
+from partitions.client import NO_RETRY, Client, socket_base
 from partitions.client.errors import results
 from partitions.client.pipeline import (
     IN_FLIGHT_BYTES_MAX,
@@ -121,6 +123,34 @@ def test_cancelled_requests_harm_no_other():
     line.respond()
     assert kept.result().groups[0].group_id == "g"
     assert not line.unanswered
+
+
+def test_callers_that_give_up_do_not_extend_the_life_of_a_silent_connection():
+    line = Line()
+    for line.now_s in range(10):
+        assert not line.pipeline.is_overdue(line.now_s)
+        line.pipeline.cancel(line.add(timeout_s=10))
+    assert line.pipeline.is_overdue(10)
+
+
+def test_a_cancelled_long_poll_keeps_its_own_timeout():
+    line = Line()
+    for timeout_s in (60, 1):
+        line.pipeline.cancel(line.add(timeout_s=timeout_s))
+    assert not line.pipeline.is_overdue(59)
+    line.now_s = 59
+    line.respond()
+    assert not line.pipeline.is_overdue(59.5)
+    assert line.pipeline.is_overdue(60)
+
+
+def test_a_long_poll_behind_a_cancelled_request_keeps_its_own_timeout():
+    line = Line()
+    line.pipeline.cancel(line.add(timeout_s=1))
+    line.now_s = 0.5
+    line.add(timeout_s=60, alone=True)
+    assert not line.pipeline.is_overdue(30)
+    assert line.pipeline.deadline_s() == 60.5
 
 
 def test_a_request_that_cannot_be_encoded_fails_alone():
@@ -274,6 +304,40 @@ async def test_a_request_that_is_cancelled_amid_its_frame_harms_no_other():
             await trio.testing.wait_all_tasks_blocked()
             may_read.set()
     assert found == ["kept"]
+
+
+async def give_up_on_a_request(client, address):
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(description, client, address, "cancelled")
+        await trio.testing.wait_all_tasks_blocked()
+        nursery.cancel_scope.cancel()
+
+
+@pytest.mark.parametrize("encrypted", [False, True])
+@pytest.mark.parametrize("responds", [False, True])
+async def test_a_connection_whose_callers_gave_up_is_closed_only_if_it_stays_silent(
+    monkeypatch, responds, encrypted
+):
+    may_respond = threading.Event()
+
+    def serve(connection):
+        for number, frame in enumerate(frames(connection)):
+            if number == 0 or (responds and may_respond.wait(PATIENCE_S)):
+                connection.sendall(response_to(frame))
+
+    with client_of(TrioSockets, serve, encrypted) as (client, address):
+        await description(client, address, "answered")
+        connection = await client.connect(address)
+        await give_up_on_a_request(client, address)
+        assert not connection.is_closed
+        may_respond.set()
+        if responds:
+            await trio.lowlevel.wait_readable(connection._socket)
+        later = SimpleNamespace(monotonic=lambda: time.monotonic() + PATIENCE_S)
+        monkeypatch.setattr(socket_base, "time", later)
+        assert connection.is_closed is not responds
+        if responds:
+            assert (await description(client, address, "next")).groups[0].group_id == "next"
 
 
 async def test_gather_has_a_bound():
