@@ -8,8 +8,8 @@
   handles the first start, `full_disk` the wait for space, and `peers` the others' addresses.
   `on_failure` tells the program of the member's end.
 - `client` implements the interface for members in other processes, and `dialling` picks one of
-  them. `client_connections` has both ends of those connections, and `protection` their secrets and
-  TLS.
+  them. `stalls` notices one that cannot serve. `client_connections` has both ends of those
+  connections, and `protection` their secrets and TLS.
 - `etcd` is the port for clients of etcd's API.
 - `snapshots` saves and restores files, and `copying` copies into a running store. `salvage` advises
   on a directory that an interrupted write has damaged.

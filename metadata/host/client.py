@@ -2,7 +2,8 @@
 
 The client connects to any member. When the connection breaks, it connects to the next member, and
 repeats its unanswered requests. Writes keep their session and number, and watches resume from the
-last revision that they have seen.
+last revision that they have seen. The client also leaves a member that is silent, that knows no
+leader, or that cannot serve while another one can (`stalls`).
 """
 
 from __future__ import annotations
@@ -20,9 +21,10 @@ from metadata.host.background import background
 from metadata.host.blocks import async_block, require_trio
 from metadata.host.calls import AwaitedCall, AwaitedCalls
 from metadata.host.client_connections import StoreConnections
-from metadata.host.dialling import Dialling
+from metadata.host.dialling import HEAD_START_S, Dialling
 from metadata.host.events import Events
 from metadata.host.protection import Protection
+from metadata.host.stalls import MemberStall, find_serving_member
 from metadata.host.store import Store
 from metadata.rpc import INVALID_REQUEST, OPEN_CALLS_MAX, UNSUPPORTED, Rpc, RpcAnswer
 from metadata.store import errors
@@ -52,10 +54,14 @@ REPLY_US: Final = WAIT_US + 1_000_000
 LOOK_S: Final = 1.0
 SILENT_S: Final = 2.0
 """The client leaves a member that does not answer for this long, and connects to another."""
+STALLED_S: Final = 2.0
+"""The client looks for a better member when its own has responded for this long, but not served."""
+SEARCH_S: Final = 5.0
+"""Each other member gets at most this long to show that it serves."""
 SHORT_LEASE_S: Final = 10
 """While the client keeps alive a lease with a TTL below this many seconds, it checks its connection
-more often (LOOK_S), and leaves a silent member sooner (SILENT_S). Both times shrink in proportion
-to the TTL."""
+more often (LOOK_S), and leaves a member sooner (SILENT_S, STALLED_S). These times shrink in
+proportion to the TTL."""
 SILENT_FACTOR_MAX: Final = 32
 """The time that the client waits for a silent member before it reconnects (SILENT_S) can grow by up
 to this factor. On a slow link, the answer may be stuck behind a large request or response, which a
@@ -121,7 +127,10 @@ class RemoteStore(Store):
             if credentials is None
             else ClientAuthentication(self._send, *credentials).call
         )
+        self._credentials = credentials
         self._addresses = list(addresses)
+        """In the order in which they are tried. The member that was reached last is at the end."""
+        self._head_start_s = HEAD_START_S
         self._timeout_s = timeout_s
         self._reactor = reactor
         self._connections = StoreConnections(reactor.run_pass, protection)
@@ -142,7 +151,17 @@ class RemoteStore(Store):
         """The number of stale snapshots that are being read. Meanwhile, the client stays with a
         member that has no leader."""
         self._parts = trio.Semaphore(PARTS_MAX)
+        self._downloads = 0
+        """The number of snapshots and large answers that are being read, which a move would end."""
         self._silence = Patience(SILENT_FACTOR_MAX)
+        self._status_s = 0.0
+        """How long the last answered `status` took."""
+        self._has_retried = False
+        """Whether a request has had to be repeated since the connection was last checked."""
+        self._stall = MemberStall(self._send)
+        self._is_searching = False
+        self._connection_scope = trio.CancelScope()
+        """Cancelling this scope ends the current connection."""
         self.problem = "no member could be reached yet"
         self.is_secret_wrong = False
         """True if the last attempt to connect failed, and a member refused the secret."""
@@ -156,7 +175,10 @@ class RemoteStore(Store):
         self.nursery = nursery
         patience, backoff, lost = Patience(), Backoff(RETRY_S, RETRY_MAX_S), False
         while True:
-            with Dialling(self._connections, self._addresses, patience.factor) as dialling:
+            head_start_s, self._head_start_s = self._head_start_s, HEAD_START_S
+            with Dialling(
+                self._connections, self._addresses, patience.factor, head_start_s
+            ) as dialling:
                 if reached := await dialling.first():
                     address, sock, hello = reached
                     patience.succeeded()
@@ -205,19 +227,22 @@ class RemoteStore(Store):
     async def _use(self, sock: socket.socket, address: str) -> None:
         async def run() -> None:
             await self._connections.run(sock, self._connected)
-            self.problem = f"{address} ended the connection"
-            nursery.cancel_scope.cancel()
+            self._leave(f"{address} ended the connection")
 
         self.problem = f"{address} is connected: is a majority of the members running?"
         async with trio.open_nursery() as nursery:
+            self._connection_scope = nursery.cancel_scope
             nursery.start_soon(run)
             reason = ""
             while not reason:
                 await trio.sleep(LOOK_S * self._haste())
                 reason = await self._why_leave()
-            self.problem = f"{address} {reason}"
-            nursery.cancel_scope.cancel()
+            self._leave(f"{address} {reason}")
         self.connection = 0
+
+    def _leave(self, problem: str) -> None:
+        self.problem = problem
+        self._connection_scope.cancel()
 
     async def _why_leave(self) -> str:
         """Return why the client should connect to another member, or "" to stay.
@@ -225,29 +250,86 @@ class RemoteStore(Store):
         An open connection proves nothing: a frozen member keeps its connections, and so does one
         that is cut off from the others.
         """
-        if not len(self._rpc):
-            self._silence.succeeded()
-            return ""  # no pending requests
-        call = AwaitedCall()
+        # A request that fails at once is hardly ever pending, however often it is repeated.
+        is_waiting = self._has_retried or len(self._rpc) > self._stall.is_probing
+        self._has_retried = False
+        if not is_waiting:
+            self._stall.reset()
+            if 2 * self._status_s < SILENT_S:  # Otherwise find out whether it is still that slow.
+                self._silence.succeeded()
+                return ""
+        may_move = is_waiting and len(self._addresses) > 1
+        if may_move:
+            self._stall.probe(STALLED_S * self._haste())
+
+        asked_s = trio.current_time()
+        answer = await self._ask_status()
+        if answer is None or answer.error not in (None, REFUSED):
+            return "no longer responds"
+        status = Status(*answer.value) if answer.error is None else None
+        self._stall.responded(asked_s, status.age_ms if status else None)
+        if self._stall.duration_s >= STALLED_S * self._haste() and not self._is_searching:
+            self._is_searching = True
+            self.nursery.start_soon(self._search)
+        if status and status.leader is None and may_move and not self._saving:
+            return "knows no leader: is a majority of the members running?"
+        return ""
+
+    async def _ask_status(self) -> RpcAnswer | None:
+        """Return the member's answer to `status`, or None if the member is silent."""
+        call, asked_s = AwaitedCall(), trio.current_time()
         self._send("status", None, call)  # which does not wait for authentication
         limit_s = SILENT_S * self._silence.factor
         haste = self._haste() if len(self._addresses) > 1 else 1
-        with trio.move_on_after(limit_s * haste) as scope, suppress(StoreError):
-            answer = await self.answer(call)
+        # If all answers are slow, the client would otherwise leave one member after the other.
+        patience_s = max(limit_s * haste, 2 * self._status_s)
+        with trio.move_on_after(patience_s) as scope, suppress(StoreError):
+            answer: RpcAnswer = await self.answer(call)
             self._silence.succeeded()
-            if answer.error is not None:
-                return "" if answer.error == REFUSED else "no longer responds"
-            status = Status(*answer.value)
-            if status.leader is None and len(self._addresses) > 1 and not self._saving:
-                return "knows no leader: is a majority of the members running?"
-            return ""
+            self._status_s = trio.current_time() - asked_s
+            return answer
         if scope.cancelled_caught:
             self._silence.failed(limit_s)
-        return "no longer responds"
+        return None
+
+    async def _search(self) -> None:
+        """Move from a stalled member to one that serves, if there is one.
+
+        This outlives the connection, because a client that leaves a member without a leader may
+        reach the same one again and again, if that is the nearest.
+        """
+        since_s, began_s = self._stall.since_s, trio.current_time()
+        limit_s = min(self._stall.duration_s / 2, SEARCH_S)
+        better = await find_serving_member(
+            self._connections, self._addresses[:-1], self.cluster_id, self._credentials, limit_s
+        )
+        search_s = trio.current_time() - began_s
+        # After a pause of the whole store, all members answer at about the same time. So the
+        # client's own gets another moment. If none serves, the next search can wait.
+        await trio.sleep(LOOK_S * self._haste() / 2 if better else limit_s)
+        self._is_searching = False
+
+        is_still_stalled = since_s is not None and self._stall.since_s == since_s
+        stalled = self._addresses[-1]
+        if better and better != stalled and is_still_stalled and not self._downloads:
+            self._stall.reset()
+            self._addresses.sort(key=better.__ne__)  # It is tried first.
+            self._head_start_s += search_s  # A nearer member must not overtake it.
+            self._leave(f"{join(*stalled)} responds, but cannot serve, unlike {join(*better)}")
+
+    @contextmanager
+    def _downloading(self) -> Iterator[None]:
+        self._downloads += 1
+        try:
+            yield
+        finally:
+            self._downloads -= 1
 
     def _connected(self, number: int) -> None:
         self.connection = number
         self.call("in_parts", None, lambda answer: None)  # members of earlier releases refuse it
+        if self._stall.since_s is not None:
+            self._stall.probe(0)  # The stall ends if this member serves.
         waiting, self._waiting = self._waiting, []
         for callback in waiting:
             callback()
@@ -255,6 +337,7 @@ class RemoteStore(Store):
     def when_connected(self, callback: Callable[[], None]) -> None:
         """Call back once connected, or soon if there is a connection."""
         if self.connection:
+            self._has_retried = True
             later_us = self._reactor.now_us() + int(RETRY_S * 1e6)
             self._reactor.call_at(later_us, callback)
         else:
@@ -362,10 +445,12 @@ class RemoteStore(Store):
         if type(result) is not dict:
             return result
         assembly, last = Assembly(), False
-        while not last:
-            async with self._parts:
-                part, last = await self.answer(self.question("part", result["number"], once=True))
-            assembly.add(part)
+        with self._downloading():
+            while not last:
+                async with self._parts:
+                    call = self.question("part", result["number"], once=True)
+                    part, last = await self.answer(call)
+                assembly.add(part)
         return assembly.whole(result["result"])
 
     def _submit(self, operation: Operation, call: AwaitedCall) -> None:
@@ -390,8 +475,9 @@ class RemoteStore(Store):
         self._saving += stale
         try:
             await self.ask("snapshot", stale)
-            while part := await self.answer(self.question("snapshot_part", None, once=True)):
-                yield part
+            with self._downloading():
+                while part := await self.answer(self.question("snapshot_part", None, once=True)):
+                    yield part
         finally:
             self._saving -= stale
 

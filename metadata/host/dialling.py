@@ -31,10 +31,15 @@ class Dialling:
     """
 
     def __init__(
-        self, connections: StoreConnections, addresses: Sequence[Address], patience: int
+        self,
+        connections: StoreConnections,
+        addresses: Sequence[Address],
+        patience: int,
+        head_start_s: float = HEAD_START_S,
     ) -> None:
         self._connections = connections
         self._patience = patience
+        self._head_start_s = head_start_s
         self._problems = dict.fromkeys(addresses, "")
         self._reached: Reached | None = None
         self.quickest_failure_s = inf
@@ -60,7 +65,7 @@ class Dialling:
             self._connections.connector.look_up(*address)
         async with trio.open_nursery() as nursery:
             for address in self._problems:
-                with trio.move_on_after(HEAD_START_S) as head_start:
+                with trio.move_on_after(self._head_start_s) as head_start:
                     nursery.start_soon(self._try, address, head_start, nursery.cancel_scope)
                     await trio.sleep_forever()
         return self._reached
