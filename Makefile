@@ -19,20 +19,22 @@ SWARM   = -m cli.main jepsen simulate --scenario swarm --time-limit $(or $(MINUT
 .PHONY: quorum help compiled compiled-test quick test guards verify fix generate docs constraints unit sim mutants brokers-sim swarm live soak fuzz rolling matrix groups-soak interop jepsen bench endurance last-release clean
 .DELETE_ON_ERROR:
 
+### Run
+
 quorum: $(VENV)/.installed$(if $(findstring --registry,$(ARGS)),-registry) ## install what is missing, run a cluster on loopback, and compile meanwhile for the next start; ARGS=options of `quorate dev`
 	@exec $(BIN)/python packaging/compiler/meanwhile.py $(BIN)/quorate dev $(ARGS)
-
-help:                               ## list these targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
 
 compiled: $(VENV)/.installed        ## compile the hot path, unless that is done
 	@$(COMPILE)
 
-compiled-test: $(VENV)/.installed-dev ## more of the compiled build than `make guards` has time for: the live tests that CI runs as plain Python, and hostile frames
-	@$(CHECKS) --level guards compile traces store garbage
-	@$(CHECKS) live
-	@$(CHECKS) --level guards slow-live
-	@QUORATE_COMPILED=1 $(BIN)/python -m tests.live.fuzz $(if $(FRAMES),--frames $(FRAMES))
+help:                               ## list these targets
+	@awk -F ':.*## ' '/^### / { printf "%s%s:\n", gap, substr($$0, 5); gap = "\n" } /^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' Makefile
+
+clean:                              ## remove what the tools left behind, .venv included
+	rm -rf $(VENV) build dist .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
+	find . -name __pycache__ -type d -prune -exec rm -rf {} +
+
+### Check a change
 
 quick: $(VENV)/.installed-dev       ## ruff, mypy and the unit tests of the uncommitted changes; SINCE=a commit or branch to compare with
 	@$(BIN)/python .ci/quick.py $(SINCE)
@@ -49,6 +51,14 @@ verify: $(VENV)/.installed-dev      ## static checks only; changes nothing
 fix: $(VENV)/.installed-dev         ## reformat and repair what can be repaired
 	$(BIN)/ruff check --fix .
 	$(BIN)/ruff format .
+
+unit: $(VENV)/.installed-dev        ## the fast and the slow tests, without live ones and guards
+	@$(call BOTH,unit,slow)
+
+live: $(VENV)/.installed-dev        ## real processes, real clients
+	@$(call BOTH,live,slow-live)
+
+### Generate
 
 generate: $(VENV)/.installed-dev    ## write Kafka's schemas, the stubs, the reference pages and the chart's files
 	@$(BIN)/python -m docs.generators
@@ -69,8 +79,7 @@ constraints:                        ## renew constraints.txt with the newest ver
 	mv build/newest/pins constraints.txt
 	rm -rf build/newest
 
-unit: $(VENV)/.installed-dev        ## the fast and the slow tests, without live ones and guards
-	@$(call BOTH,unit,slow)
+### Simulate
 
 sim: $(VENV)/.installed-dev         ## SEEDS=how many, SECONDS=simulated length, SEED=one, TRACE=1 every event of it, SAVE=file for what a failure shrinks to, REPLAY=such a file, STATE=file of a long run
 	@$(BIN)/python -m raftlog.testing \
@@ -93,21 +102,19 @@ else
 	@$(BIN)/python $(SWARM)
 endif
 
-live: $(VENV)/.installed-dev        ## real processes, real clients
-	@$(call BOTH,live,slow-live)
+### Test for longer, with real processes
 
 soak: $(VENV)/.installed-dev        ## the tests that CI has no time for: all of the manual's commands, live clusters under load and faults, more seeds; RESUME=1 runs only what has not passed
 	@$(CHECKS) --level soak
 
-fuzz: $(VENV)/.installed-dev        ## hostile frames against three live brokers (FRAMES=how many, SEED=one), then the store's parsers, SECONDS=600 each; TARGET=only brokers, http2, grpc, gateway, snapshots, peers or fields
-ifeq ($(filter-out brokers,$(TARGET)),)
-	@$(BIN)/python -m tests.live.fuzz \
-		$(if $(FRAMES),--frames $(FRAMES)) $(if $(SEED),--seed $(SEED))
-endif
-ifneq ($(TARGET),brokers)
-	@$(BIN)/python -m pip install -q --disable-pip-version-check 'atheris>=3,<4'
-	@$(BIN)/python -m tests.fuzz $(TARGET) $(if $(SECONDS),--seconds $(SECONDS))
-endif
+compiled-test: $(VENV)/.installed-dev ## more of the compiled build than `make guards` has time for: the live tests that CI runs as plain Python, and hostile frames
+	@$(CHECKS) --level guards compile traces store garbage
+	@$(CHECKS) live
+	@$(CHECKS) --level guards slow-live
+	@QUORATE_COMPILED=1 $(BIN)/python -m tests.live.fuzz $(if $(FRAMES),--frames $(FRAMES))
+
+jepsen: $(VENV)/.installed-dev      ## every workload under all faults, for 35 s each: ARGS="--system etcd --time-limit 30"
+	@$(BIN)/python -m cli.main jepsen test-all --time-limit 35 $(ARGS)
 
 rolling: $(VENV)/.installed-dev     ## rolling restarts under load, checked by `quorate jepsen`: ROUNDS=10, of 15 seconds each
 	@$(BIN)/python -m cli.main jepsen run --nemesis restart --each $$((15 * $(or $(ROUNDS),10)))
@@ -121,8 +128,15 @@ groups-soak: $(VENV)/.installed-dev ## groups and administration while brokers a
 matrix: $(VENV)/.installed-dev      ## consumer groups of five client libraries, members that leave, are killed and stopped
 	@$(BIN)/python -m pytest -q -m live tests/live/group_matrix.py
 
-jepsen: $(VENV)/.installed-dev      ## every workload under all faults, for 35 s each: ARGS="--system etcd --time-limit 30"
-	@$(BIN)/python -m cli.main jepsen test-all --time-limit 35 $(ARGS)
+fuzz: $(VENV)/.installed-dev        ## hostile frames against three live brokers (FRAMES=how many, SEED=one), then the store's parsers, SECONDS=600 each; TARGET=only brokers, http2, grpc, gateway, snapshots, peers or fields
+ifeq ($(filter-out brokers,$(TARGET)),)
+	@$(BIN)/python -m tests.live.fuzz \
+		$(if $(FRAMES),--frames $(FRAMES)) $(if $(SEED),--seed $(SEED))
+endif
+ifneq ($(TARGET),brokers)
+	@$(BIN)/python -m pip install -q --disable-pip-version-check 'atheris>=3,<4'
+	@$(BIN)/python -m tests.fuzz $(TARGET) $(if $(SECONDS),--seconds $(SECONDS))
+endif
 
 interop: $(VENV)/.installed-dev     ## programs that others wrote for Kafka, against three brokers and against Apache Kafka (docs/internals/verification.md): ONLY=those with this in the name; HISTORIES=a folder: instead, the histories of other checkers in it
 ifdef HISTORIES
@@ -132,11 +146,13 @@ else
 	@$(BIN)/python -m tests.interop $(if $(ONLY),--only "$(ONLY)" --verbose)
 endif
 
-bench: $(VENV)/.installed-dev       ## the table beside Apache Kafka and etcd (PARTS=goals ROWS= BUILDS= ROUNDS=5 ROUND_S=2), then other PARTS, which `python -m bench.run --help` lists
-	@$(BIN)/python -m bench.run $(PARTS)
-
 endurance: $(VENV)/.installed-dev   ## all features at once on slow disks; nothing may be lost, grow or slow down: MINUTES=60 PARTITIONS=200 RATE=50, LEAK=heap plants a leak
 	@$(BIN)/python -m bench.endurance
+
+### Measure and compare
+
+bench: $(VENV)/.installed-dev       ## the table beside Apache Kafka and etcd (PARTS=goals ROWS= BUILDS= ROUNDS=5 ROUND_S=2), then other PARTS, which `python -m bench.run --help` lists
+	@$(BIN)/python -m bench.run $(PARTS)
 
 last-release: $(VENV)/.installed   ## install the last release into build/last-release, to run it beside this checkout
 	$(PYTHON) -m venv --clear build/last-release
@@ -144,10 +160,6 @@ last-release: $(VENV)/.installed   ## install the last release into build/last-r
 	PIP_CONSTRAINT=$(CONSTRAINTS) PIP_BUILD_CONSTRAINT=$(CONSTRAINTS) build/last-release/bin/python -m pip install --quiet \
 		--disable-pip-version-check './build/last-release/code[console,registry]'
 	@build/last-release/bin/quorate --version
-
-clean:                              ## remove what the tools left behind, .venv included
-	rm -rf $(VENV) build dist .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
-	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 # Stamps: a second run installs nothing unless pyproject.toml or the constraints changed.
 $(BIN)/python:

@@ -176,7 +176,7 @@ def test_help_lists_every_target() -> None:
     targets = re.findall(r"^([a-z-]+):", (SCRIPTS.parent / "Makefile").read_text(), re.MULTILINE)
     command = ["make", "--no-print-directory", "help"]
     shown = subprocess.check_output(command, cwd=SCRIPTS.parent, text=True)
-    assert [line.split()[0] for line in shown.splitlines()] == targets
+    assert [line.split()[0] for line in shown.splitlines() if line.startswith(" ")] == targets
 
 
 @pytest.mark.parametrize("targets", ["unit", "live", "test guards"])
