@@ -53,18 +53,6 @@ def test_what_is_produced_is_consumed_in_order(common_quorate: Command, compress
     assert common_quorate.succeeds("consume", topic, "--until-end").splitlines() == RECORDS
 
 
-def test_producing_a_few_records_waits_for_no_timer(common_quorate: Command) -> None:
-    """librdkafka looks for a broker to give it a producer id every 500 ms."""
-    common_quorate.succeeds("topic", "create", "few", "-p", "6", "-r", "3")
-    seconds = [
-        json.loads(common_quorate.succeeds("produce", "few", "-o", "json", stdin=b"1\n2\n3\n"))[
-            "seconds"
-        ]
-        for _ in range(5)
-    ]
-    assert sorted(seconds)[2] < 0.3, seconds
-
-
 def test_status_names_brokers_and_controller(
     common_quorate: Command, common_cluster: Cluster
 ) -> None:

@@ -58,6 +58,13 @@ def test_a_producers_file(quorate, mock, used, text, options, acks, idempotence)
     assert ("not idempotent" in result.err) == (not idempotence and not options)
 
 
+def test_a_producer_connects_to_all_brokers_at_once(quorate, mock, used):
+    """Without a connection, librdkafka would wait 500 ms before it asks for a producer id again."""
+    mock.create("sent")
+    assert quorate("produce", "sent", "-b", mock.bootstrap, stdin=b"x").code == ExitCode.OK
+    assert used["enable.sparse.connections"] is False
+
+
 def test_a_queue_keeps_its_guarantees(mock, used):
     mock.create("jobs")
     weak = (("acks", "0"), ("enable.idempotence", "false"))

@@ -16,6 +16,7 @@ from jepsen.workloads import share
 from partitions.testing import SimCluster
 
 KEY, COUNT = 0, 5
+WAIT_US = 30_000_000
 
 
 def test_records_that_fail_later_have_dead_letters_in_the_next_topic() -> None:
@@ -43,7 +44,9 @@ def test_records_that_fail_later_have_dead_letters_in_the_next_topic() -> None:
     async def read(expected: list[list[int]]) -> None:
         """Wait for these dead letters."""
         reader, dead_letters = system.client("share", 2), []
-        while not all(each in dead_letters for each in expected):
+        deadline_us = cluster.reactor.now_us() + WAIT_US
+        while missing := [each for each in expected if each not in dead_letters]:
+            assert cluster.reactor.now_us() < deadline_us, f"no dead letter for {missing}"
             dead_letters += await insist(reader, "letters")
 
     async def story() -> None:
