@@ -18,6 +18,7 @@ from bench.table import say
 from partitions.records import Record, build_batch
 from partitions.storage.compaction.job import CompactionJob, CompactionResult, CompactionSource
 from partitions.storage.compaction.messages import decode_result, encode_job
+from raftlog import launcher
 from raftlog.framing import PREFIX, PREFIX_BYTES
 
 LOG_BYTES = 1_000_000_000
@@ -61,7 +62,7 @@ def _compact(root: str, size: int, sources: tuple[CompactionSource, ...]) -> Non
     job = CompactionJob(
         DIRECTORY, sources, 0, (), 1, now_ms, 0, SEGMENT_BYTES, 128 << 20, float("inf")
     )
-    command = [sys.executable, "-m", "partitions.storage.compaction.process", root]
+    command = launcher.command("partitions.storage.compaction.process", root)
     process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     assert process.stdin is not None
     assert process.stdout is not None

@@ -1,21 +1,21 @@
 """Decodes a batch's records into columns of keys and positions, for compaction, which reads every
 record of a log.
 
-The decoder is one inlined loop, because a function call would cost as much as a record. It only
-decodes what is needed of every record. Most varints take one or two bytes, and their lowest bit is
-the sign (zigzag).
+The decoder is one inlined loop, because in plain Python a function call costs as much as a record.
+It only decodes what is needed of every record. Most varints take one or two bytes, and their lowest
+bit is the sign (zigzag).
 """
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from partitions.records.compression import DECOMPRESSED_BYTES_MAX, decompress
 from partitions.records.header import HEADER_BYTES, BatchHeader
 from partitions.records.record import invalid, read_varint
 from raftlog.types import Buffer
 
-_NULL = 1
+_NULL: Final = 1
 """The zigzag encoding of -1, the length of a null key or value."""
 
 
@@ -62,7 +62,6 @@ def _read(columns: Columns, count: int) -> int:
     """Parse `count` records from `columns.data`, and append each one's key, value position and end
     position to the lists in `columns`. Returns the byte position after the last record."""
     data, keys, values, ends = columns
-    add_key, add_value, add_end = keys.append, values.append, ends.append
     end = 0
     for _ in range(count):
         at = end + 2
@@ -85,15 +84,15 @@ def _read(columns: Columns, count: int) -> int:
         if length > 0x7F:
             length, at = _long(data, at - 1)
         if length == _NULL:
-            add_key(None)
+            keys.append(None)
         else:
             start = at
             at += length >> 1
-            add_key(data[start:at])
+            keys.append(data[start:at])
         if at >= end or size & 1 or (length & 1 and length != _NULL):
             raise invalid("a record's content does not fit its length")
-        add_value(at)
-        add_end(end)
+        values.append(at)
+        ends.append(end)
     return end
 
 

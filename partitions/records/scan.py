@@ -1,13 +1,13 @@
 """Checks in one pass that the records of a batch are well-formed, and collects their timestamps.
 
-The scanner is one inlined loop, because a function call would cost as much as a record. It copies
-no whole keys or values. Most varints take one or two bytes, and their lowest bit is the sign
-(zigzag).
+The scanner is one inlined loop, because in plain Python a function call costs as much as a record.
+It copies no whole keys or values. Most varints take one or two bytes, and their lowest bit is the
+sign (zigzag).
 """
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from partitions.errors import KafkaError
 from partitions.records.compression import decompress
@@ -25,9 +25,9 @@ SCANNED_BYTES_MAX = 8 * 1024 * 1024
 """A batch's records are only scanned on the event loop if they decompress to at most this many
 bytes."""
 TIMESTAMP_MAX = 2**63 - 1
-START_BYTES = 5
+START_BYTES: Final = 5
 """Schema-aware serializers begin a key or value with this many bytes: a zero, and the schema id."""
-_NULL = 1
+_NULL: Final = 1
 """The zigzag encoding of -1, the length of a null key or value."""
 
 
@@ -74,9 +74,10 @@ def _malformed(found: Scanned, reason: str) -> KafkaError:
 
 def _scan(data: bytes, count: int, found: Scanned, keys: bool, values: bool) -> int:  # noqa: C901 - calls would double its time
     """Scan `count` records into `found`, and return the position after them."""
-    add_delta = found.deltas.append
+    deltas = found.deltas
     end = 0
-    key_start = value_start = None
+    key_start: bytes | None = None
+    value_start: bytes | None = None
     for number in range(count):
         size, at = data[end], end + 1
         if size > 0x7F:
@@ -122,7 +123,7 @@ def _scan(data: bytes, count: int, found: Scanned, keys: bool, values: bool) -> 
         at = _skip_headers(data, at, end) if data[at] else at + 1
         if at != end or size & 1 or end > len(data):
             raise invalid("the record's content does not fill its length")
-        add_delta(~(delta >> 1) if delta & 1 else delta >> 1)
+        deltas.append(~(delta >> 1) if delta & 1 else delta >> 1)
     return end
 
 

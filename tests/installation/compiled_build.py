@@ -103,7 +103,7 @@ def python(build: str, *arguments: str, code: int = 0) -> str:
     environment = {**os.environ, compiled.VARIABLE: build}
     command = [sys.executable, *arguments]
     done = subprocess.run(
-        command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False
+        command, cwd=ROOT, env=environment, input="", capture_output=True, text=True, check=False
     )
     assert done.returncode == code, done.stdout[-5000:] + done.stderr
     return done.stdout
@@ -137,6 +137,21 @@ def test_raft_gives_the_same_traces():
 
 def test_damaged_frames_of_peers_are_taken_or_refused_alike():
     assert set(same_in_both(PEERS)) == {"True", "False"}
+
+
+def test_malformed_records_give_the_same_results_errors_and_compacted_files():
+    lines = same_in_both(f"from tests.installation.record_loops import main; main({SEEDS})")
+    for name in ("columns", "last values", "scan", "checks"):
+        for outcome in ("returns", "raises"):
+            assert sum(line.startswith(f"{name} {outcome}") for line in lines) > 300
+    assert sum(line.startswith("compaction") for line in lines) >= 400
+
+
+def test_a_compactions_process_runs_compiled(tmp_path):
+    program = "import sys; from partitions.storage.compaction import process\n"
+    program += "import os; os._exit = lambda code: print(sys.modules[COLUMNS].__file__)\n"
+    program += f"COLUMNS = 'partitions.records.columns'; process.main([{str(tmp_path)!r}])"
+    assert python("1", "-c", program).strip().endswith(".so")
 
 
 def test_the_boundary_sees_the_frames_of_compiled_code():

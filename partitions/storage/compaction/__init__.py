@@ -15,7 +15,8 @@ The log knows the files, and a child process does the work. Start reading at `pa
              adoption         what can be compacted, and whether a result still fits
              bounds           where a job ends that would be too large for its messages
              stream           sends the files to a follower, where `receiving` writes them
-    process  process, compact the child process, and the passes of one compaction
+    process  process, serving the child process, and its exchange with the broker
+             compact          the passes of one compaction
              filtering        which records stay, by `latest_positions` and `transactions`
              reading, writing the files' I/O, which `pace` throttles
 """

@@ -2,9 +2,7 @@
 
     python -m partitions.storage.compaction.process DIRECTORY [--no-fsync]
 
-It reads jobs from standard input and writes their results to standard output, one after another. It
-ends at once, in the middle of a job, when its input ends: the broker is gone, and the next one may
-start to use the directory.
+This module sets the process up, and `serving` does its work.
 """
 
 from __future__ import annotations
@@ -12,22 +10,9 @@ from __future__ import annotations
 import os
 import signal
 import sys
-import threading
-import time
-import traceback
-from queue import SimpleQueue
 
-from partitions.storage.compaction.compact import attempt
-from partitions.storage.compaction.job import CompactionFailure, CompactionJob
-from partitions.storage.compaction.memory import NO_MEMORY
-from partitions.storage.compaction.messages import (
-    MESSAGE_BYTES_MAX,
-    decode_job,
-    encode_result,
-)
 from raftlog import system
-from raftlog.disk.fs import OsFileSystem
-from raftlog.framing import PREFIX_BYTES, frame_bytes
+from raftlog.launcher import compiled
 
 NO_FSYNC = "--no-fsync"
 LOWEST_PRIORITY = 19
@@ -36,38 +21,16 @@ low: the write-ahead log's syncs may have to wait for writes of this process."""
 
 
 def main(arguments: list[str]) -> None:
-    """Read compaction requests from standard input, run them, and write their results to standard
-    output, until the input ends."""
+    """Serve the broker's jobs at the lowest priority, with the compiled build if there is one."""
     os.nice(LOWEST_PRIORITY)
     system.die_first()
     for sent_to_all in (signal.SIGINT, signal.SIGTERM):  # by terminals, and by systemd
         signal.signal(sent_to_all, signal.SIG_IGN)
-    jobs: SimpleQueue[CompactionJob] = SimpleQueue()
-    sync = NO_FSYNC not in arguments
-    threading.Thread(target=_work, args=(arguments[0], sync, jobs), daemon=True).start()
-    source = sys.stdin.buffer
-    while len(prefix := source.read(PREFIX_BYTES)) == PREFIX_BYTES:
-        size = frame_bytes(prefix, max_frame_bytes=MESSAGE_BYTES_MAX)
-        jobs.put(decode_job(source.read(size)))
-    os._exit(0)
+    compiled.use()
+    # A process that has imported the source of a compiled module stays plain Python.
+    from partitions.storage.compaction.serving import serve
 
-
-def _work(directory: str, sync: bool, jobs: SimpleQueue[CompactionJob]) -> None:
-    while True:
-        job = jobs.get()
-        try:
-            fs = OsFileSystem(directory, sync=sync)
-            fs.has_other_writer = True
-            result = attempt(fs, job, time.sleep)
-        except OSError as error:
-            result = CompactionFailure(str(error), False)
-        except MemoryError:
-            result = CompactionFailure(f"the compaction failed {NO_MEMORY}", False)
-        except Exception as error:
-            traceback.print_exc()
-            result = CompactionFailure(f"unexpected error, see the log: {error!r}", False)
-        sys.stdout.buffer.write(encode_result(result))
-        sys.stdout.buffer.flush()
+    serve(arguments[0], sync=NO_FSYNC not in arguments)
 
 
 if __name__ == "__main__":

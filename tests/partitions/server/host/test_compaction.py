@@ -125,6 +125,6 @@ async def test_a_process_ends_in_the_middle_of_a_job_when_its_broker_is_gone(
 
 def test_a_compactions_process_imports_neither_the_engine_nor_the_logger() -> None:
     """They would take a third of its memory."""
-    code = "import sys, partitions.storage.compaction.process;"
+    code = "import sys, partitions.storage.compaction.serving;"
     code += "assert not {'raftlog.engine', 'structlog'} & sys.modules.keys()"
     subprocess.run([sys.executable, "-c", code], check=True)
