@@ -113,6 +113,9 @@ class PartitionFault(Fault):
     def begin(self, system: System) -> Any:
         shape = self.variant or self.random.choice(list(SHAPES))
         nodes = shuffled(system, self.random, leader_first=bool(self.variant))
+        if self.variant == "bridge":
+            # The first node is the bridge, and loses no link. The last is in the smaller half.
+            nodes = [*nodes[1:], nodes[0]]
         links = SHAPES[shape](nodes)
         self._traffic = TrafficEffect(system, self.effect, links)
         self._steps = cycle(self.steps(links, self.random))
