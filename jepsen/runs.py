@@ -33,6 +33,8 @@ from jepsen.links.kinds import open_links
 from jepsen.links.links import Links
 from jepsen.links.proxies import Proxies
 from jepsen.live.adapter_calls import AdapterCalls, start_limit_s
+from jepsen.live.not_tried import NOT_TRIED
+from jepsen.live.roles import WRITERS
 from jepsen.live.runner import LivePlan, LiveRun, Watch, has_network
 from jepsen.options import configured, recorded
 from jepsen.remote.logins import Ssh
@@ -70,6 +72,7 @@ OF_THE_RUN: Final = (
     inconclusive.NOT_INJECTABLE,
     inconclusive.UNTESTED,
     inconclusive.LEADERS,
+    NOT_TRIED,
     "faults",
     evidence.RAN,
     evidence.NOT_RUN,
@@ -490,6 +493,8 @@ def write_results(
         "ssh": options.ssh and options.ssh.arguments(),
         "mutants": options.mutants,
         **asdict(options.plan),
+        "clients": options.plan.clients or WRITERS,
+        "clients_given": options.plan.clients is not None,
         "ended": verdict is not None,
         "verdict": found,
         "reason": reason,

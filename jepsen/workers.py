@@ -19,6 +19,12 @@ RECOVERY_S: Final = 40.0
 """If a client still cannot write this many seconds after all faults have ended, the system under
 test is reported as stuck."""
 RETRY_S: Final = 0.05
+READER_SHARE: Final = 0.25
+"""The rate of a client that only reads, relative to that of the others."""
+READER_WAKES_S: Final = 0.25
+"""A reader's rests can be long, so it looks this often whether the run has ended."""
+DRAWS_MAX: Final = 100
+"""A client that should only write asks the workload this often for an operation that writes."""
 LAST_S: Final = 60.0
 """The final reads after the heal must finish within this many seconds."""
 
@@ -106,6 +112,10 @@ class RunContext(ABC):
         """Sleep between two operations of a client."""
         await self.pause(seconds)
 
+    def only_writes(self, process: int) -> bool:
+        """Return whether the process should leave out its reads for now."""
+        return False
+
     @abstractmethod
     def new_client(self, number: int) -> AsyncClient:
         """Create the client for the worker (one of the test's concurrent loops) with this number.
@@ -149,9 +159,7 @@ class ClientWorker:
         Return False if the system does not recover within the test's recovery time limit.
         """
         context = self._context
-        while not context.healed:
-            await self._do(self._next())
-            await context.rest(self._random.expovariate(context.rate))
+        await self.work_while(lambda: not context.healed)
         give_up_ns = context.now_ns() + context.recovery_s * 1e9
         while context.now_ns() < give_up_ns:
             wanted = self._next()
@@ -163,6 +171,24 @@ class ClientWorker:
                 return True
             await context.pause(RETRY_S)
         return False
+
+    async def work_while(self, goes_on: Callable[[], bool]) -> None:
+        """Run the workload's operations as long as `goes_on` returns true."""
+        context = self._context
+        while goes_on():
+            await self._do(self._next())
+            await context.rest(self._random.expovariate(context.rate))
+
+    async def only_read(self, next_read: Callable[[int, Random], Invocation | None]) -> None:
+        """Run the operations of a workload's `next_read` until all faults have ended."""
+        context = self._context
+        while not context.healed:
+            if (returned := next_read(self._process, self._random)) is not None:
+                await self._do(_invocation("next_read", returned))
+            left_s = self._random.expovariate(context.rate * READER_SHARE)
+            while left_s > 0 and not context.healed:
+                await context.pause(min(left_s, READER_WAKES_S))
+                left_s -= READER_WAKES_S
 
     async def read_all(self) -> None:
         """Run the workload's final reads, which fetch all data after the faults have ended. If they
@@ -180,7 +206,12 @@ class ClientWorker:
                 await context.pause(RETRY_S)
 
     def _next(self) -> Invocation:
-        return _invocation("next", self._context.workload.next(self._process, self._random))
+        context = self._context
+        for _ in range(DRAWS_MAX):
+            wanted = _invocation("next", context.workload.next(self._process, self._random))
+            if not context.only_writes(self._process) or context.awaited.is_write(*wanted):
+                break
+        return wanted
 
     async def _do(self, wanted: Invocation) -> bool:
         """Execute an operation and record it. Returns True if it succeeded."""

@@ -2,7 +2,8 @@
 
 Clients `enqueue` unique messages, and `dequeue` one, or None if the queue seems empty. At the end
 they dequeue until it stays empty. Jepsen's histories have one `drain` instead, which returns a
-list. The order is not checked.
+list. The order is not checked. `abandon` takes a message without acknowledging it, so that message
+must come again.
 
 A message may be delivered again, as such queues promise "at least once": that is counted, and
 allowed. A dequeue with an unknown outcome may have consumed a message. If it does not say which,
@@ -18,6 +19,7 @@ from typing import Any, Final
 from jepsen.checkers.verdict import Found, Verdict, collected
 from jepsen.histories.operation import FAIL, INFO, OK, Op, mention, named, spans
 
+ABANDON: Final = "abandon"
 IDLE_DEQUEUES: Final = 20
 """A message queue under test counts as empty for good once one client process has had this many
 empty dequeues since any message was last enqueued or dequeued."""
@@ -32,6 +34,8 @@ class _Messages:
         """The outcome and the invocation of each message's enqueue."""
         self.dequeued: dict[Any, list[Op]] = {}
         """The dequeues that returned each message, including those with an unknown outcome."""
+        self.abandoned: dict[Any, Op] = {}
+        """The operation that last took each message without acknowledging it."""
         self.unnamed = 0
         """The number of dequeues with an unknown outcome that do not name their message."""
         self.is_drained = False
@@ -40,6 +44,9 @@ class _Messages:
         for _, _, _, invoke, end in spans(history):
             if invoke.f == "enqueue":
                 self._enqueue(invoke, end)
+            elif invoke.f == ABANDON:
+                if end is not None and end.type == OK and end.value is not None:
+                    self.abandoned[end.value] = end
             elif invoke.f not in ("dequeue", "drain"):
                 raise ValueError(f"a queue has enqueue, dequeue and drain, not {invoke.f}")
             elif end is None or end.type != FAIL:
@@ -74,6 +81,13 @@ class _Messages:
         left = (each for message, each in self.enqueued.items() if message not in self.dequeued)
         return [invoke for outcome, invoke in left if outcome == OK]
 
+    def loss(self, enqueue: Op) -> Found:
+        """Describe the loss of an enqueued message."""
+        said = f"{enqueue.value!r} of {named(enqueue)} never came"
+        if (abandon := self.abandoned.get(enqueue.value)) is not None:
+            said += f" again after {named(abandon)}"
+        return "lost", said
+
     def deliveries(self) -> Iterable[Found]:
         """Yield the anomalies of the messages that were dequeued."""
         for message, (first, *others) in self.dequeued.items():
@@ -95,13 +109,14 @@ def judge(history: Iterable[Op]) -> Verdict:
     messages = _Messages(history)
     missing = messages.missing()
     is_lost = messages.is_drained and len(missing) > messages.unnamed
-    lost = [("lost", f"{op.value!r} of {named(op)} never came") for op in missing if is_lost]
+    lost = [messages.loss(op) for op in missing if is_lost]
     anomalies, counts = collected([*lost, *messages.deliveries()])
     outcomes = {message: outcome for message, (outcome, _) in messages.enqueued.items()}
     figures = {
         "enqueued": sum(outcome == OK for outcome in outcomes.values()),
         "dequeued": len(messages.dequeued),
         "recovered": sum(outcomes.get(message) == INFO for message in messages.dequeued),
+        **({"abandoned": len(messages.abandoned)} if messages.abandoned else {}),
         "anomalies": counts,
     }
     verdict = Verdict(not counts.keys() - ALLOWED, anomalies, figures)

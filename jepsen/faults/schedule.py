@@ -31,6 +31,18 @@ FAILOVERS: Final = 3
 """The failover test cuts the leader off for this multiple of the time that the system needs to
 replace a leader. The other nodes must have time to elect a new one, and then to accept writes that
 conflict with the old leader's."""
+AIMED: Final = {
+    "partition": ("partition:unheard", "partition:bridge"),
+    "pause": ("pause:one",),
+    "kill": ("kill:all",),
+}
+"""The variants of these faults that have broken most systems. They need the leader, some time, and
+healthy other nodes. The few random faults of a short run rarely have all three."""
+AIMED_FAILOVERS: Final = 2
+AIMED_SHARE: Final = 0.6
+"""Aimed faults may take this share of the time limit. The rest is left to random ones."""
+ALL_KILLED: Final = "kill:all"
+ALL_KILLED_S: Final = 1.0
 
 
 class Fault:
@@ -115,6 +127,35 @@ def first_partition(failover_s: float | None, pace: float) -> FaultSet:
     if failover_s is None:
         return FaultSet(CALM_S[0] / pace, [LEADER_CUT_OFF], LASTS_S[1] / pace)
     return FaultSet(CALM_S[0], [LEADER_CUT_OFF], FAILOVERS * failover_s)
+
+
+def aimed_faults(
+    names: Sequence[str], nodes: int, failover_s: float | None, pace: float, time_limit_s: float
+) -> list[FaultSet]:
+    """Schedule faults that hit the leader alone, each for long enough to replace it.
+
+    These are the faults that the user has named with a variant, and then those of `AIMED`, as far
+    as they fit into their share of the time limit.
+    """
+    if nodes == 1:
+        return []
+    named_s = FAILOVERS * failover_s if failover_s else LASTS_S[1]
+    lasts_s = {name: named_s for name in names if ":" in name}
+    for kind, variants in AIMED.items():
+        for variant in variants if kind in names else ():
+            lasts_s.setdefault(variant, AIMED_FAILOVERS * failover_s if failover_s else ALONE_S)
+    if nodes == 2:  # A bridge needs two other nodes.
+        lasts_s.pop("partition:bridge", None)
+    if ALL_KILLED in lasts_s:  # Nothing happens while all nodes are down.
+        lasts_s[ALL_KILLED] = ALL_KILLED_S
+
+    wanted = (FaultSet(CALM_S[0], [name], seconds) for name, seconds in lasts_s.items())
+    fitting, left_s = [], AIMED_SHARE * time_limit_s
+    for fault_set in at_pace(wanted, pace):
+        if (takes_s := fault_set.after_s + fault_set.lasts_s) <= left_s:
+            fitting.append(fault_set)
+            left_s -= takes_s
+    return fitting
 
 
 def each_alone(names: Sequence[str]) -> Iterator[FaultSet]:

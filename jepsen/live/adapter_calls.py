@@ -1,4 +1,4 @@
-"""Gives each call of a run into its adapter a deadline. Clients have their own, in `runner`."""
+"""Gives each call of a run into its adapter a deadline. `threaded_client` has those of clients."""
 
 from __future__ import annotations
 

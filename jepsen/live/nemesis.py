@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from random import Random
-from typing import Any, Protocol, TypeVar, cast
+from typing import Any, Final, Protocol, TypeVar, cast
 
 import trio
 
@@ -26,12 +26,28 @@ from jepsen.live.leaders import (
 from jepsen.systems.system import System
 
 T = TypeVar("T")
+NOTICE_S: Final = 1.0
+"""A workload that prepares for faults is told of them this many seconds ahead."""
+BURST_S: Final = 0.1
+"""Clients begin their burst of operations this many seconds before a fault."""
 
 
 class FaultWitness(Protocol):
     """What the nemesis (the fault injector) needs from the running test to find out whether its
     faults have an effect: the clock, a count of the clients' writes, and a place to record the
-    findings."""
+    findings. It also lets the clients prepare for a fault."""
+
+    follows_faults: bool
+    """Whether the workload wants `expect_fault` to be called."""
+
+    def expect_fault(self, faults: Sequence[str], leader: int | None) -> int:
+        """Prepare for these faults. Return the node that they should hit if no leader is known."""
+
+    def fault_begins(self) -> None:
+        """Take note that faults are injected in a moment."""
+
+    def fault_ended(self) -> None:
+        """Take note that no fault is in force or expected any longer."""
 
     def now_ns(self) -> int:
         """Return the nanoseconds since the beginning of the history."""
@@ -90,15 +106,21 @@ class LiveNemesis:
         the next. Stop when none is left, or when cancelled."""
         try:
             for fault_set in fault_sets:
-                await self._rest(fault_set.after_s)
-                await self._make(fault_set)
+                leader = await self._rest(fault_set)
+                await self._make(fault_set, leader)
                 if self.in_force:
                     await self._heal()
+                    self._tell_of_end()
                     await self._recovered()
                     if ended := await self._ended():
                         self._note(HEAL, None, ended)
         finally:
             await self._heal()
+            self._tell_of_end()  # The time limit may also come between a notice and its fault.
+
+    def _tell_of_end(self) -> None:
+        if self._witness is not None:
+            self._witness.fault_ended()
 
     def unhealed(self) -> list[str]:
         """Return a sentence for each fault that may still be in force, once `run` has ended."""
@@ -117,17 +139,35 @@ class LiveNemesis:
             self._doubt([name.partition(":")[0]], str(error))
             raise
 
-    async def _rest(self, seconds: float) -> None:
-        until = trio.current_time() + seconds
+    async def _rest(self, fault_set: FaultSet) -> int | None:
+        """Wait until the faults are due, and return the node that they should take for the leader.
+
+        It is asked for before the first fault, which may keep the nodes from answering.
+        """
+        until = trio.current_time() + fault_set.after_s
         if self._leaders is not None:
             await self._leaders.look()
-        await trio.sleep_until(until)
+        witness = self._witness
+        if witness is None or not fault_set.faults:
+            await trio.sleep_until(until)
+            return await self._leader() if fault_set.faults else None
 
-    async def _make(self, fault_set: FaultSet) -> None:
-        # The leader is asked for before the first fault, which may keep the nodes from answering.
-        leader = None
-        if fault_set.faults:
-            leader = await trio.to_thread.run_sync(self._ask_for_leader, abandon_on_cancel=True)
+        target = None
+        if witness.follows_faults:
+            await trio.sleep_until(until - NOTICE_S)
+            target = witness.expect_fault(fault_set.faults, await self._leader())
+        burst_s = min(BURST_S, fault_set.after_s)
+        await trio.sleep_until(until - burst_s)
+        leader = await self._leader()
+        witness.fault_begins()
+        await trio.sleep(burst_s)
+        return target if leader is None else leader
+
+    async def _leader(self) -> int | None:
+        ask: Callable[[], int | None] = self._ask_for_leader
+        return await trio.to_thread.run_sync(ask, abandon_on_cancel=True)
+
+    async def _make(self, fault_set: FaultSet, leader: int | None) -> None:
         for name in fault_set.faults:
             with trio.CancelScope(shield=True):  # so that each fault is recorded and healed
                 kind = name.partition(":")[0]

@@ -6,24 +6,26 @@ import logging
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import count
 from pathlib import Path
 from random import Random
-from threading import Lock, Thread
 from typing import Any, Final
 
 import trio
 
 from jepsen import deadlines
-from jepsen.clients.client import AsyncClient, Client, Unknown, Unsuitable
+from jepsen.clients.client import AsyncClient, Unsuitable
 from jepsen.faults import evidence, inconclusive, is_between_nodes
 from jepsen.faults.network import OF_CLIENTS
 from jepsen.faults.schedule import (
     ALL_CUT_OFF,
     DEFAULT_FAULTS,
     LEADER_CUT_OFF,
+    FaultSet,
+    aimed_faults,
     at_pace,
     each_alone,
     fault_sets,
@@ -35,19 +37,21 @@ from jepsen.histories.operation import FAIL, HEAL, INFO, INVOKE, NEMESIS, OK, Op
 from jepsen.live.adapter_calls import AdapterCalls
 from jepsen.live.leaders import LeaderChangeWatch
 from jepsen.live.nemesis import LiveNemesis
+from jepsen.live.not_tried import NotTried
 from jepsen.live.periodic_check import check_periodically
+from jepsen.live.roles import roles_of, spare_writer_interval_s
+from jepsen.live.threaded_client import ThreadedClient
 from jepsen.systems.kafka_compatible import KafkaCompatible
 from jepsen.systems.processes import Processes
 from jepsen.systems.system import System
-from jepsen.user_errors import check_client, check_result, failover_of, is_built_in, leader_of
-from jepsen.workers import ClientWorker, RunContext
-from jepsen.workloads.results import ResultShape, results_of
-from jepsen.workloads.workload import Invocation, Workload
+from jepsen.user_errors import failover_of, is_built_in, leader_of
+from jepsen.workers import READER_SHARE, ClientWorker, RunContext
+from jepsen.workloads.results import results_of
+from jepsen.workloads.total_queue import TotalQueue
+from jepsen.workloads.workload import FollowsFaults, Invocation, Workload
 
 log = logging.getLogger(__name__)
 
-INVOKED_S: Final = 20.0
-"""The time limit of an operation and of `close`, after which the client is abandoned."""
 BACK_S: Final = 8.0
 """The maximum time to wait for a system to accept writes before the next fault."""
 NOTICED_NS: Final = 250_000_000
@@ -55,6 +59,10 @@ NOTICED_NS: Final = 250_000_000
 checked directly, such a write is taken as proof that it had one."""
 CLIENT_GRACE_S: Final = 2.0
 """See `RunContext.client_grace_s`."""
+BURST_RATE: Final = 5
+BURST_NS: Final = 200_000_000
+"""Around the start of a fault, clients work at `BURST_RATE` times their rate for this long. Many
+bugs only harm operations that are in flight at that moment, or were acknowledged just before."""
 WATCH_S: Final = 2.0
 POLL_S: Final = 0.2
 BEFORE_HEAL: Final = "no fault now"
@@ -70,7 +78,8 @@ class LivePlan:
     faults: Sequence[str]
     time_limit_s: float
     seed: int
-    clients: int = 5
+    clients: int | None = None
+    """With None, the number depends on the workload and the nodes: see `roles`."""
     rate: float = 200.0
     """The target rate of all clients together, in operations per second."""
     each_s: float | None = None
@@ -129,7 +138,11 @@ class LiveRun(RunContext):
 
         If the run's `directory` is given, the history in it is checked periodically.
         """
-        super().__init__(workload, plan.rate / plan.clients, note)
+        self._roles = roles = roles_of(plan.clients, len(system.nodes), workload)
+        super().__init__(workload, plan.rate / (roles.writers + READER_SHARE * roles.readers), note)
+        if isinstance(workload, TotalQueue):
+            workload.optional_operations = getattr(system, "optional_operations", ())
+        self.follows_faults = isinstance(workload, FollowsFaults)
         self.recovery_s = max(self.recovery_s, plan.start_timeout_s or 0)
         self.client_grace_s = CLIENT_GRACE_S
         self.progress = RunProgress()
@@ -150,7 +163,8 @@ class LiveRun(RunContext):
         """Whether a partition between nodes still has to show an effect, with no other fault in
         force. Beside a kill or a pause, it may only cut off a node that does nothing anyway."""
         self._is_random = False
-        """Whether the random schedule is running. Outside it, faults come one at a time."""
+        """Whether the faults within the time limit are running. Other faults come one at a time,
+        and are never cut short."""
         self._leaders = LeaderChangeWatch(system)
         self._has_failed_over = True
         """False if the run was to begin by isolating the leader, to force a failover, but found
@@ -165,6 +179,16 @@ class LiveRun(RunContext):
         self._noticed_ns = -1
         """The last time at which clients noticed trouble: an operation failed, or a write was
         slow."""
+        self._written_ns = 0
+        """When the last write succeeded."""
+        self._burst_until_ns = 0
+        self._is_injecting = False
+        self._cut_off: set[int] = set()
+        """The nodes that the current faults keep from reaching a majority."""
+        self._spare_writers = 0
+        lacks_readers = hasattr(workload, "next_read") and roles.readers < len(system.nodes)
+        self._not_tried = NotTried(workload, len(system.nodes), lacks_readers=lacks_readers)
+        self._targets = Random(f"targets/{plan.seed}")
         self._plan = plan
         self._system = system
         self._calls = calls or AdapterCalls(system, plan.start_timeout_s)
@@ -228,16 +252,23 @@ class LiveRun(RunContext):
         """Run the workload, the faults and the final reads in the caller's trio event loop. Unlike
         `go`, this neither reports progress nor checks the history along the way."""
         self._began_ns = time.monotonic_ns()
-        numbers = range(self._plan.clients)
+        writers = range(self._roles.writers)
+        readers = range(writers.stop, writers.stop + self._roles.readers)
         async with trio.open_nursery() as nursery:
-            for number in numbers:
+            for number in writers:
                 nursery.start_soon(self._use, number, Random(self._random.random()))
+            for number in readers:
+                nursery.start_soon(self._only_read, number)
+            adding = trio.CancelScope()
+            if self._roles.spare_writers:
+                nursery.start_soon(self._add_spare_writers, nursery, readers.stop, adding)
             await self._disturb()
+            adding.cancel()
             self.progress.phase = "healed"
             self.healed = True
         self.progress.phase = "healed, last reads"
         async with trio.open_nursery() as nursery:
-            for number in numbers:
+            for number in range(readers.stop if self._plan.clients else writers.stop):
                 nursery.start_soon(self._read_all, number)
         if self.effects:
             await self._leaders.look()
@@ -252,6 +283,40 @@ class LiveRun(RunContext):
             if not await worker.work():
                 self.stuck = True
 
+    def _further_worker(self, number: int) -> ClientWorker:
+        """Create a reader or a spare writer. It leaves the random numbers of the faults alone."""
+        return ClientWorker(self, number, Random(f"client/{self._plan.seed}/{number}"))
+
+    async def _only_read(self, number: int) -> None:
+        async with aclosing(self._further_worker(number)) as worker:
+            await worker.only_read(self.workload.next_read)  # type: ignore[attr-defined]
+
+    async def _add_spare_writers(
+        self, nursery: trio.Nursery, first_number: int, scope: trio.CancelScope
+    ) -> None:
+        """Start one more writer at intervals while writers wait, although a majority could work."""
+        interval_s = spare_writer_interval_s(failover_of(self._system))
+        numbers = count(first_number)
+        with scope:
+            while True:
+                await trio.sleep(interval_s)
+                since_ns = self.now_ns() - interval_s * 1e9
+                is_waiting = any(began_ns <= since_ns for began_ns in self._writing.values())
+                is_stalled = is_waiting and self._written_ns <= since_ns
+                may_add = self._spare_writers < self._roles.spare_writers
+                if is_stalled and may_add and self._is_split():
+                    self._spare_writers += 1
+                    nursery.start_soon(self._write_while_split, next(numbers))
+
+    def _is_split(self) -> bool:
+        """Return whether some nodes are cut off from a majority, and others are not."""
+        return 0 < len(self._cut_off) < len(self._system.nodes)
+
+    async def _write_while_split(self, number: int) -> None:
+        async with aclosing(self._further_worker(number)) as worker:
+            await worker.work_while(self._is_split)
+        self._spare_writers -= 1
+
     async def _read_all(self, number: int) -> None:
         async with aclosing(ClientWorker(self, number, self._random)) as worker:
             await worker.read_all()
@@ -262,6 +327,19 @@ class LiveRun(RunContext):
     async def pause(self, seconds: float) -> None:
         await trio.sleep(seconds)
 
+    async def rest(self, seconds: float) -> None:
+        is_burst = self.now_ns() < self._burst_until_ns
+        await self.pause(seconds / BURST_RATE if is_burst else seconds)
+
+    def only_writes(self, process: int) -> bool:
+        """Keep writers from reading as a fault begins, and then at the nodes that it has cut off.
+
+        A writer that waits for a read there would miss that the node still acknowledges writes.
+        """
+        if self._roles.readers < len(self._system.nodes):
+            return False
+        return self._is_injecting or self.client_nodes[process] in self._cut_off
+
     def new_client(self, number: int) -> AsyncClient:
         """Create the client with this number, and choose its node. Clients are spread evenly over
         the nodes; once all faults have ended, only over the nodes that are still up."""
@@ -270,7 +348,7 @@ class LiveRun(RunContext):
         node = nodes[number % len(nodes)]
         self.client_nodes.append(node)
         open_ = partial(self._system.client, self.workload.client, node)
-        return _InThreads(open_, results_of(self.workload))
+        return ThreadedClient(open_, results_of(self.workload))
 
     def _ended(self) -> set[int]:
         """Return the nodes that have exited by themselves after the final heal, which nothing will
@@ -282,6 +360,8 @@ class LiveRun(RunContext):
 
     def record(self, kind: str, process: int | str, wanted: Invocation, error: Any = None) -> None:
         super().record(kind, process, wanted, error)
+        if isinstance(process, int):
+            self._not_tried.note(kind, process, self.client_nodes[process], wanted)
         if kind == INVOKE:
             self._recent.add(process)
             if self.awaited.is_write(*wanted):
@@ -291,6 +371,7 @@ class LiveRun(RunContext):
             now_ns, began_ns = self.now_ns(), self._writing.pop(process, None)
             if kind == OK and began_ns is not None:
                 self._wrote.set()
+                self._written_ns = now_ns
                 self._writes += process in self._recent and self.awaited.has_writes
             is_refused = kind == FAIL and wanted[0] not in self.expects.conditional
             if is_refused or kind == INFO or now_ns - (began_ns or now_ns) >= NOTICED_NS:
@@ -305,9 +386,11 @@ class LiveRun(RunContext):
         names = list(plan.faults)
         if "partition" in names:
             names += [LEADER_CUT_OFF, ALL_CUT_OFF]
+        nodes, failover_s = len(self._system.nodes), failover_of(self._system)
+        aimed = aimed_faults(plan.faults, nodes, failover_s, plan.pace, plan.time_limit_s)
         nemesis = LiveNemesis(
             self._system,
-            names,
+            [*names, *(name for fault_set in aimed for name in fault_set.faults)],
             random,
             self._done_to_nodes,
             self._takes_writes,
@@ -324,10 +407,12 @@ class LiveRun(RunContext):
         else:
             if LEADER_CUT_OFF in names:
                 await self._isolate_leader(nemesis)
-            random.setstate(state)
             self._is_random = True
             with trio.move_on_after(plan.time_limit_s):
-                await nemesis.run(at_pace(fault_sets(plan.faults, random), plan.pace))
+                await nemesis.run(aimed)
+                random.setstate(state)
+                drawn = at_pace(fault_sets(plan.faults, random), plan.pace)
+                await nemesis.run(map(self._with_a_missing_fault, drawn) if aimed else drawn)
             self._is_random = False
         if self._lacks_partition:
             self._missing[ALL_CUT_OFF] = None  # It meets any traffic between nodes.
@@ -335,6 +420,14 @@ class LiveRun(RunContext):
             random.setstate(state)
             await self._takes_writes()
             await nemesis.run(at_pace(each_alone(list(self._missing)), plan.pace))
+
+    def _with_a_missing_fault(self, drawn: FaultSet) -> FaultSet:
+        """Add a fault that has not run yet, which would otherwise come after the time limit.
+
+        Aimed faults leave less time for random ones, so more would be left out by chance.
+        """
+        missing = [name for name in self._missing if name not in drawn.faults]
+        return drawn._replace(faults=[*drawn.faults, *missing[:1]])
 
     async def _isolate_leader(self, nemesis: LiveNemesis) -> None:
         if failover_s := failover_of(self._system):
@@ -372,7 +465,7 @@ class LiveRun(RunContext):
             figures[inconclusive.LEADERS] = remark.text(is_built_in=is_ours)
             if not is_known and not is_ours and (reason := self._leaders.guarded.last_failure):
                 figures[inconclusive.LEADERS] += f" ({reason})"
-        return figures
+        return figures | self._not_tried.figures()
 
     def _untested(self) -> Iterator[inconclusive.Advice]:
         """Yield the reasons why the faults have tested too little for the verdict `valid`."""
@@ -390,6 +483,25 @@ class LiveRun(RunContext):
             yield inconclusive.BYPASSED
         elif self._lacks_partition and not self._missing:
             yield inconclusive.NO_PARTITION
+
+    def expect_fault(self, faults: Sequence[str], leader: int | None) -> int:
+        """Tell the workload which node the faults aim at: the leader, or else a random one."""
+        assert isinstance(self.workload, FollowsFaults)
+        target = self._targets.choice(self._system.nodes) if leader is None else leader
+        kinds = {name.partition(":")[0] for name in faults}
+        self.workload.expect_fault(kinds, lambda process: self.client_nodes[process] == target)
+        return target
+
+    def fault_begins(self) -> None:
+        self._burst_until_ns = self.now_ns() + BURST_NS
+        self._is_injecting = True
+        if isinstance(self.workload, FollowsFaults):
+            self.workload.fault_begins()
+
+    def fault_ended(self) -> None:
+        self._is_injecting = False
+        if isinstance(self.workload, FollowsFaults):
+            self.workload.fault_ended(self.now_ns())
 
     def count_writes(self) -> Callable[[], int]:
         """Return a function that counts the writes which begin after this call, and succeed."""
@@ -410,7 +522,8 @@ class LiveRun(RunContext):
         # A random fault without an effect stays missing, and runs again alone: the time limit may
         # have cut it short, or another fault may have taken its nodes down first.
         if found.had_effect is not False or not self._is_random:
-            self._missing.pop(fault, None)
+            is_aimed_variant = fault not in self._plan.faults and fault not in self._missing
+            self._missing.pop(kind if is_aimed_variant else fault, None)
         cuts_only_peers = kind == "partition" and whom[0] not in OF_CLIENTS
         if cuts_only_peers and found.had_effect and not self._is_random:
             self._lacks_partition = False
@@ -423,72 +536,10 @@ class LiveRun(RunContext):
     def _done_to_nodes(self, fault: str, whom: Any, error: Any = None) -> None:
         """Record a fault or a heal in the history, as an operation of the nemesis."""
         self.record(INFO, NEMESIS, (fault, whom), error)
-
-
-class _InThreads:
-    """Adapts a blocking client to the async test runner, by making its calls in threads. The client
-    is created when the first operation needs it."""
-
-    def __init__(self, open_: Callable[[], Client], results: Mapping[str, ResultShape]) -> None:
-        self._results = results
-        self._open = open_
-        self._client: Client | None = None
-        self._in_use = Lock()
-        self._abandoned = False
-
-    async def invoke(self, f: str, value: Any) -> Any:
-        with trio.move_on_after(INVOKED_S):
-            try:
-                return await trio.to_thread.run_sync(self._invoke, f, value, abandon_on_cancel=True)
-            except trio.Cancelled:
-                self._abandoned = True
-                Thread(target=self._close_abandoned, daemon=True).start()
-                raise
-        raise Unknown(f"the client did not return within {INVOKED_S:g} s")
-
-    def _invoke(self, f: str, value: Any) -> Any:
-        with self._in_use:
-            if self._client is None and not self._abandoned:
-                opened = self._open()
-                check_client(opened)
-                self._client = opened
-            if (client := self._client) is None or self._abandoned:
-                raise Unknown("the client was abandoned")
-            try:
-                result = client.invoke(f, value)
-            except Unknown as error:
-                if value is None and error.value is not None:  # what is known is a whole result
-                    check_result(self._results, f, value, error.value)
-                raise
-        check_result(self._results, f, value, result)
-        return value if result is None and self._is_echo(f) else result
-
-    def _is_echo(self, f: str) -> bool:
-        """Return whether the result of the operation named `f` is just a copy of its argument, as
-        for a plain write. A client may then return None instead."""
-        return f in self._results and self._results[f].request == self._results[f].example
-
-    async def close(self) -> None:
-        """Close the client, with a time limit: after a broker's restart, librdkafka may never
-        finish."""
-        if not self._abandoned:
-            with trio.move_on_after(INVOKED_S) as limit:
-                limit.shield = True
-                await trio.to_thread.run_sync(self._close, abandon_on_cancel=True)
-            if limit.cancelled_caught:
-                log.warning("a client's close() did not return within %g s: abandoned", INVOKED_S)
-
-    def _close(self) -> None:
-        with self._in_use:
-            client, self._client = self._client, None
-        if client is not None:
-            client.close()
-
-    def _close_abandoned(self) -> None:
-        """Close a client that was given up because its operation timed out or was cancelled, as
-        soon as that operation returns.
-
-        A consumer would otherwise go on sending heartbeats, and its group could not be deleted.
-        """
-        with suppress(Exception):  # Its system may have been stopped since.
-            self._close()
+        if fault == HEAL:
+            self._cut_off = set()
+            self._not_tried.heal_began()
+        elif whom is not None:
+            self._is_injecting = False
+            self._cut_off = self._system.links.cut_off(self._system.nodes)
+            self._not_tried.fault_began(self._cut_off)

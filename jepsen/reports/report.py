@@ -63,7 +63,7 @@ def command(results: Mapping[str, Any]) -> str:
         **({"links": results["links"]} if results["links"] else {}),
         **_length(results),
         "seed": results["seed"],
-        "clients": results["clients"],
+        **({"clients": results["clients"]} if results.get("clients_given", True) else {}),
         "rate": f"{results['rate']:g}",
     }
     if start_timeout_s := results.get("start_timeout_s"):

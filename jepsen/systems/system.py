@@ -32,7 +32,8 @@ class System(Protocol):
     - the class method `refuses(fault)`, which returns why a fault must not be injected, or "";
     - `own_fault(nodes, begins=...)`, which begins and ends the fault `command`;
     - `left_behind`, sentences on what `stop` could not remove;
-    - `failover_s`, as described in `Processes`.
+    - `failover_s`, as described in `Processes`;
+    - `optional_operations`, the names of the optional operations that its clients have: `abandon`.
     """
 
     kinds: ClassVar[frozenset[str]]

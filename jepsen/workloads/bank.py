@@ -35,6 +35,9 @@ class BankWorkload:
         source, target = random.sample(ACCOUNTS, 2)
         return "transfer", {"from": source, "to": target, "amount": random.randint(1, 5)}
 
+    def next_read(self, process: int, random: Random) -> Invocation | None:
+        return ("read", list(ACCOUNTS)) if self._opened else None
+
     def last(self, process: int) -> Invocation | None:
         """Return None: no final read is needed, since every read shows all balances."""
 

@@ -57,6 +57,10 @@ class KeyTransactions:
     def next(self, process: int, random: Random) -> Invocation:
         return "txn", [self._part(random) for _ in range(random.randint(1, PARTS_MAX))]
 
+    def next_read(self, process: int, random: Random) -> Invocation:
+        keys = random.sample(self._keys, random.randint(1, KEYS))
+        return "txn", [["r", key, None] for key in keys]
+
     def _part(self, random: Random) -> list[object]:
         position = random.randrange(KEYS)
         key = self._keys[position]

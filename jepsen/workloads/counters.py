@@ -27,6 +27,9 @@ class CounterWorkload(OneLastRead):
     def next(self, process: int, random: Random) -> Invocation:
         return ("read", None) if random.random() < 0.5 else ("add", random.randint(1, ADDED_MAX))
 
+    def next_read(self, process: int, random: Random) -> Invocation:
+        return "read", None
+
     def judge(self, history: Iterable[Op]) -> Verdict:
         return counter.judge(history)
 

@@ -20,7 +20,8 @@ VALUES: Final = 5
 TURNS: Final = 0.05
 """The probability that a process switches into or out of a mode in which it only reads.
 
-A process that is waiting for a write would not notice stale reads from a deposed leader.
+A process that is waiting for a write would not notice stale reads from a deposed leader. This helps
+runs without clients that only read.
 """
 
 
@@ -38,7 +39,7 @@ class RegisterWorkload:
         self._readers: set[int] = set()
 
     def next(self, process: int, random: Random) -> Invocation:
-        key = self._calls // (KEYS * CALLS) * KEYS + random.randrange(KEYS)
+        key = self._key(random)
         if random.random() < TURNS:
             self._readers ^= {process}
         f = random.choice(("read", "read", "write", "cas"))
@@ -47,6 +48,12 @@ class RegisterWorkload:
         if f == "write":
             return f, [key, random.randrange(VALUES)]
         return f, [key, [random.randrange(VALUES), random.randrange(VALUES)]]
+
+    def next_read(self, process: int, random: Random) -> Invocation:
+        return "read", [self._key(random), None]
+
+    def _key(self, random: Random) -> int:
+        return self._calls // (KEYS * CALLS) * KEYS + random.randrange(KEYS)
 
     def last(self, process: int) -> Invocation | None:
         """Return None: no final read is needed, since every read shows a register's whole state."""

@@ -61,6 +61,9 @@ class LongFork:
         if random.random() < 0.4:
             self._key += 1
             return "txn", [["w", self._key, 1]]
+        return self.next_read(process, random)
+
+    def next_read(self, process: int, random: Random) -> Invocation:
         first = max(0, self._key) // GROUP * GROUP
         return "txn", [
             ["r", key, None] for key in random.sample(range(first, first + GROUP), GROUP)

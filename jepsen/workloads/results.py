@@ -218,6 +218,12 @@ RESULTS: Final[Mapping[str, Mapping[str, ResultShape]]] = {
             remark="None if no message has come after a short wait. If the outcome of its "
             "acknowledgement is unknown, raise `Unknown(reason, 7)`",
         ),
+        "abandon": ResultShape(
+            None,
+            7,
+            optional(whole),
+            remark="optional: like `dequeue`, but the message is never acknowledged",
+        ),
     },
     "queue": _QUEUE,
     "group": _GROUP,

@@ -31,5 +31,8 @@ class SetWorkload(OneLastRead):
         self._added += 1
         return "add", self._added
 
+    def next_read(self, process: int, random: Random) -> Invocation:
+        return "read", None
+
     def judge(self, history: Iterable[Op]) -> Verdict:
         return sets.judge(history, linearizable=True)

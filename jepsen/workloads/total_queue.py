@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from random import Random
 from typing import ClassVar, Final
 
 from jepsen.checkers import total_queue
 from jepsen.checkers.expectations import Expects
-from jepsen.checkers.total_queue import IDLE_DEQUEUES
+from jepsen.checkers.total_queue import ABANDON, IDLE_DEQUEUES
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import FAIL, OK, Op
 from jepsen.workloads.workload import Invocation
@@ -16,6 +16,9 @@ from jepsen.workloads.workload import Invocation
 ENQUEUED: Final = 0.55
 """The probability of an enqueue. It is above a half, so that messages are waiting when a fault
 comes."""
+ABANDONED: Final = 0.02
+"""The probability that a client takes a message without acknowledging it, instead of a dequeue.
+Otherwise hardly any message is delivered and unacknowledged when a fault comes."""
 PATIENCE_NS: Final = 40 * 10**9
 """The final reads wait this many nanoseconds for a missing message. That is longer than the default
 visibility timeout of Amazon SQS."""
@@ -27,6 +30,8 @@ class TotalQueue:
     client: ClassVar[str] = "total-queue"
     checks: ClassVar[str] = "no message is lost or invented; duplicates are counted"
     expects = Expects(writes=["enqueue"], reads=["dequeue", "drain"])
+    optional_operations: Collection[str] = ()
+    """The optional operations that the adapter offers. A live run sets this."""
 
     def __init__(self) -> None:
         self._enqueued = 0
@@ -38,7 +43,8 @@ class TotalQueue:
 
     def next(self, process: int, random: Random) -> Invocation:
         if random.random() >= ENQUEUED:
-            return "dequeue", None
+            abandons = ABANDON in self.optional_operations and random.random() < ABANDONED
+            return (ABANDON if abandons else "dequeue"), None
         self._enqueued += 1
         return "enqueue", self._enqueued
 
@@ -50,6 +56,8 @@ class TotalQueue:
         return None if is_over else ("dequeue", None)
 
     def ended(self, op: Op) -> None:
+        if op.f == ABANDON:
+            return
         if op.f == "enqueue":
             self._idle.clear()
             if op.type == OK:

@@ -46,11 +46,14 @@ class WatchWorkload:
 
     def next(self, process: int, random: Random) -> Invocation:
         if random.random() < 0.5:
-            position = self._reached.get(process)
-            return "watch", random.choice(self._places) if position is None else position
+            return self.next_read(process, random)
         self._changes += 1
         keys = random.sample(range(KEYS), random.randint(1, KEYS))
         return "change", {str(key): self._changes for key in sorted(keys)}
+
+    def next_read(self, process: int, random: Random) -> Invocation:
+        position = self._reached.get(process)
+        return "watch", random.choice(self._places) if position is None else position
 
     def last(self, process: int) -> Invocation | None:
         reached = self._reached.get(process, self._places[0])

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Collection, Iterable
 from random import Random
-from typing import Any, ClassVar, Protocol
+from typing import Any, ClassVar, Protocol, runtime_checkable
 
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import Op
@@ -17,12 +17,15 @@ class Workload(Protocol):
     """The interface of a workload, which generates the operations of each client process and checks
     the history. It is told of every completed operation, in order.
 
-    Four attributes are optional:
+    These attributes are optional:
 
     - `expects`, an `Expects`, declares what must have happened for a run to count as valid.
     - `checks` is a phrase for the report that says which guarantee `judge` checks.
     - `reads_last`, if true, requires a read after the run's last write.
     - `consistency_model` is set from the option `--consistency-model`.
+    - `next_read(process, random)` returns an operation that only reads, or None if there is nothing
+      to read yet. Each node then gets a client that runs only these, and never waits for a write.
+      During faults, the other clients may then skip the reads that `next` returns.
     """
 
     client: ClassVar[str]
@@ -45,3 +48,20 @@ class Workload(Protocol):
         """Check a history for anomalies, and return the verdict. The history may come from an
         earlier test, so this must not use any state that the workload has gathered while
         running."""
+
+
+@runtime_checkable
+class FollowsFaults(Protocol):
+    """A workload whose operations depend on the faults of a live run."""
+
+    def expect_fault(self, kinds: Collection[str], is_at_target: Callable[[int], bool]) -> None:
+        """Prepare for faults of these kinds, such as `pause`, which begin in about a second.
+
+        `is_at_target` tells whether a process uses the node that they will most likely hit.
+        """
+
+    def fault_begins(self) -> None:
+        """Take note that the expected faults are about to be injected."""
+
+    def fault_ended(self, time_ns: int) -> None:
+        """Take note that no fault is in force or expected any longer."""

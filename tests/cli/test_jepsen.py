@@ -77,6 +77,7 @@ def run(quorate: Runner, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Run
     monkeypatch.setattr(runner, "BACK_S", 0.1)
     monkeypatch.setattr(runner, "fault_sets", lambda names, _: iter([FaultSet(0.1, names, 0.1)]))
     monkeypatch.setattr(runner, "first_partition", lambda *_: FaultSet(0, ["partition:one"], 0.1))
+    monkeypatch.setattr(runner, "aimed_faults", lambda *_: [])
     monkeypatch.setattr(runner, "each_alone", lambda names: [FaultSet(0, [n], 0.1) for n in names])
     monkeypatch.chdir(tmp_path)
 
@@ -208,8 +209,8 @@ class UnstoppableSystem(MemorySystem):
 def test_a_fault_without_an_effect_is_reported_everywhere(
     run: Run, quorate: Runner, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def until_a_write(self, fault_set) -> None:
-        await make(self, fault_set)
+    async def until_a_write(self, *arguments) -> None:
+        await make(self, *arguments)
         while not self._writes():  # noqa: ASYNC110
             await trio.sleep(0.01)
 
@@ -328,7 +329,7 @@ def test_a_history_goes_to_jepsen_and_comes_back(run: Run, quorate: Runner) -> N
     alone = quorate("jepsen", "analyze", "history.edn")
     assert (alone.code, "add --workload" in alone.err) == (254, True)
     again = quorate("jepsen", "analyze", "history.edn", "--workload", "register", "-o", "json")
-    not_in_a_history = "directory", "faults", "faults that ran", "effects", "leaders"
+    not_in_a_history = "directory", "faults", "faults that ran", "effects", "leaders", "not tried"
     made = {name: value for name, value in made.items() if name not in not_in_a_history}
     said = json.loads(again.out)
     assert "nonlinearizable" in Path(said.pop("report")).read_text(encoding="ascii")

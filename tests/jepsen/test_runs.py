@@ -44,7 +44,9 @@ def test_a_run_leaves_its_results(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     results = runs.read_results(directory)
     assert (results["seed"], results["faults"], results["ended"]) == (1, ["kill:one"], True)
     assert results["verdict"]["valid"] is None
-    assert sorted(results["client_nodes"]) == sorted([1, 2, 3, 1, 2] * 2)
+    writers, readers = [1, 2, 3, 1, 2], [1, 2, 3]
+    assert sorted(results["client_nodes"]) == sorted(writers * 2 + readers)
+    assert (results["clients"], results["clients_given"]) == (5, False)
     again = runs.judge(runs.history_of(directory), "register")
     runs.add_stored(again, results)
     assert again == verdict

@@ -230,9 +230,10 @@ def run(
     plan = LivePlan(
         _faults(nemeses), time_limit, seed, clients, rate, each_s, fail_fast, pace, start_timeout_s
     )
-    source = click.get_current_context().get_parameter_source("nemeses")
-    if source is click.core.ParameterSource.DEFAULT or nemeses == "all":
+    if _is_default("nemeses") or nemeses == "all":
         plan = replace(plan, are_named=False)
+    if _is_default("clients"):
+        plan = replace(plan, clients=None)
     options = _options(system, system_options, workload, plan, nodes)
     if model is None and (reason := _too_strict(options)):
         raise click.UsageError(f"{reason}. To run it anyway, add --consistency-model serializable.")
@@ -247,6 +248,11 @@ def run(
         raise click.UsageError(str(error)) from error
     note(f"{system}, {workload}, seed {seed}: {directory}")
     emit_verdict(output, directory, _make(options, directory, _show, results))
+
+
+def _is_default(parameter: str) -> bool:
+    source = click.get_current_context().get_parameter_source(parameter)
+    return source is click.core.ParameterSource.DEFAULT
 
 
 def _make(options: RunOptions, directory: Path, watch: Watch, results: JUnitFile) -> Verdict:
@@ -356,6 +362,7 @@ def test_all(
     """Run every workload that a system supports, under all faults."""
     from jepsen import runs
     from jepsen.checkers.verdict import worst
+    from jepsen.live.not_tried import NOT_TRIED
     from jepsen.reports.outcomes import WORDS
 
     seed = random.getrandbits(32) if seed is None else seed
@@ -369,6 +376,8 @@ def test_all(
         row = {"system": options.system, "workload": options.workload, "seed": options.plan.seed}
         note(f"{row['system']}, {row['workload']}, seed {row['seed']}: {WORDS[verdict.valid]}")
         tell_untested(verdict)
+        if NOT_TRIED in verdict.figures:
+            note(f"{NOT_TRIED}: {verdict.figures[NOT_TRIED]}")
         verdicts.append(verdict)
         effects = [each["had_effect"] for each in verdict.figures.get("effects", ())]
         counts = {"injected": len(effects), "no_effect": effects.count(False)}

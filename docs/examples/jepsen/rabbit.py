@@ -14,6 +14,7 @@ from quorate.suite import Failed, Option, Processes, Unknown
 
 class Rabbit(Processes):
     kinds = frozenset(["total-queue"])
+    optional_operations = frozenset(["abandon"])
     server = Option("/usr/lib/rabbitmq/bin/rabbitmq-server", "the program")
 
     def name(self, node: int) -> str:
@@ -97,10 +98,11 @@ class Client:
             delivery, _, body = self.channel.basic_get("jepsen")
             if delivery is not None:
                 value = int(body)
-                self.channel.basic_ack(delivery.delivery_tag)
+                if f == "dequeue":
+                    self.channel.basic_ack(delivery.delivery_tag)
             return value
         except AMQPError as error:
-            if f == "dequeue" and value is None:  # a message without an ack is delivered again
+            if f != "enqueue" and value is None:  # a message without an ack is delivered again
                 self.close()
                 raise Failed(repr(error)) from error
             raise Unknown(repr(error), value) from error

@@ -87,6 +87,27 @@ def test_a_fault_lasts_until_its_end_whatever_else_ends(name: str, effect: Effec
     assert not system.noted.affected(effect)
 
 
+@pytest.mark.parametrize("shape", SHAPES)
+@pytest.mark.parametrize("nodes", [3, 4, 5])
+def test_a_named_shape_cuts_a_link_of_the_leader(shape, nodes):
+    for seed in range(5):
+        system = LinkedSystem()
+        system.nodes = FIVE[:nodes]
+        new_fault(f"partition:{shape}", Random(seed)).begin(system)
+        assert any(LEADER in link for link in system.noted.affected("cut"))
+
+
+@pytest.mark.parametrize(
+    ("shape", "cut_off"),
+    [("one", {1}), ("minority", {1, 2}), ("unheard", {1}), ("deaf", {1}), ("all", set(FIVE))]
+    + [(shape, set()) for shape in ("bridge", "ring", "link", "clients")],
+)
+def test_a_node_is_cut_off_if_it_reaches_no_majority(shape, cut_off):
+    links = NotedLinks()
+    links.disturb("cut", SHAPES[shape](FIVE))
+    assert links.cut_off(FIVE) == cut_off
+
+
 def steps(name: str, count: int) -> list[int]:
     """The number of cut links after each change."""
     system = LinkedSystem()

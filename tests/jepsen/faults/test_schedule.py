@@ -7,13 +7,29 @@ from random import Random
 import pytest
 
 from jepsen.faults import FAULTS
-from jepsen.faults.schedule import RECOVERY_S, FaultSet, at_pace, fault_sets, in_turn
+from jepsen.faults.schedule import RECOVERY_S, FaultSet, aimed_faults, at_pace, fault_sets, in_turn
 
 NAMES = ("kill", "pause")
 
 
 def drawn(seed: int, names: Sequence[str] = NAMES) -> list[FaultSet]:
     return list(islice(fault_sets(names, Random(seed)), 50))
+
+
+@pytest.mark.parametrize(
+    ("names", "failover_s", "limit_s", "aimed"),
+    [
+        ("kill pause partition", 2, 30, "partition:unheard partition:bridge pause:one kill:all"),
+        ("kill pause partition", None, 30, "partition:unheard partition:bridge pause:one kill:all"),
+        ("kill pause partition", 12, 30, "kill:all"),
+        ("kill pause partition", 2, 1, ""),
+        ("kill partition:ring slow", 2, 30, "partition:ring kill:all"),
+    ],
+)
+def test_aimed_faults_leave_time_for_random_ones(names, failover_s, limit_s, aimed):
+    found = aimed_faults(names.split(), 3, failover_s, 1, limit_s)
+    assert [name for fault_set in found for name in fault_set.faults] == aimed.split()
+    assert sum(fault_set.after_s + fault_set.lasts_s for fault_set in found) <= 0.6 * limit_s
 
 
 def test_the_seed_decides_what_happens_when() -> None:

@@ -21,7 +21,7 @@ from jepsen.faults.network import Flapping
 from jepsen.faults.schedule import FaultSet
 from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op, calls
 from jepsen.links.links import Links
-from jepsen.live import runner
+from jepsen.live import runner, threaded_client
 from jepsen.live.runner import LivePlan, LiveRun
 from jepsen.workloads import WORKLOADS
 from jepsen.workloads.register import RegisterWorkload
@@ -40,6 +40,7 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     number of clients would depend on the machine's speed.
     """
     monkeypatch.setattr(runner, "CLIENT_GRACE_S", float("inf"))
+    monkeypatch.setattr(runner, "aimed_faults", lambda *_: [])
     brief = [FaultSet(0.05, NAMES, 0.05)] * 2
     monkeypatch.setattr(runner, "fault_sets", lambda *_: iter(brief))
 
@@ -150,7 +151,7 @@ async def test_who_does_not_know_is_replaced() -> None:
 async def test_a_client_that_hangs_is_left_alone(
     hanging: HangingSystem, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(runner, "INVOKED_S", 0.5)
+    monkeypatch.setattr(threaded_client, "INVOKED_S", 0.5)
     history = await run(hanging)
     assert [op.error for op in given_up(history)] == ["the client did not return within 0.5 s"]
     assert sorted(client.closed for client in hanging.clients) == [0, 1, 1, 1]
@@ -167,7 +168,7 @@ async def test_an_abandoned_client_is_closed_when_its_operation_ends() -> None:
         close = closed.set
 
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(runner._InThreads(Slow, {}).invoke, "read", None)
+        nursery.start_soon(threaded_client.ThreadedClient(Slow, {}).invoke, "read", None)
         assert await trio.to_thread.run_sync(began.wait, 60)
         nursery.cancel_scope.cancel()
     assert not closed.is_set()
@@ -177,7 +178,7 @@ async def test_an_abandoned_client_is_closed_when_its_operation_ends() -> None:
 
 @pytest.mark.parametrize("step", ["open", "close"])
 async def test_a_run_ends_though_a_client_never_opens_or_closes(step, monkeypatch):
-    monkeypatch.setattr(runner, "INVOKED_S", 0.5)
+    monkeypatch.setattr(threaded_client, "INVOKED_S", 0.5)
     first, may_end, ended = Semaphore(1), Event(), Event()
     name = "__init__" if step == "open" else "close"
     original = getattr(Odd, name)
@@ -325,6 +326,7 @@ def test_clients_show_an_effect_that_the_system_does_not_tell(f, outcome, took_s
     made = runner.LiveRun(
         runner.LivePlan([], 1, 1), MemorySystem(), WORKLOADS["register"](), [].append
     )
+    made.new_client(0)
     made.now_ns = lambda: 1
     made.record("invoke", 0, (f, [0, 1]))
     made.now_ns = lambda: 1 + took_s * 10**9
@@ -336,9 +338,11 @@ def test_clients_show_an_effect_that_the_system_does_not_tell(f, outcome, took_s
 
 async def test_a_close_that_hangs_is_named(monkeypatch, caplog) -> None:
     released = threading.Event()
-    client = runner._InThreads(lambda: SimpleNamespace(invoke=max, close=released.wait), {})
+    client = threaded_client.ThreadedClient(
+        lambda: SimpleNamespace(invoke=max, close=released.wait), {}
+    )
     await client.invoke("a", "b")
-    monkeypatch.setattr(runner, "INVOKED_S", 0.01)
+    monkeypatch.setattr(threaded_client, "INVOKED_S", 0.01)
     await client.close()
     released.set()
     assert "close() did not return" in caplog.text

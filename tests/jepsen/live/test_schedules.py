@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from contextlib import ExitStack
+from itertools import pairwise
 from random import Random
 from subprocess import PIPE, Popen
 
@@ -202,11 +203,24 @@ def test_a_stated_failover_time_isolates_the_leader_for_three_times_as_long():
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_a_stated_failover_time_takes_nothing_from_the_other_faults(seed):
+def test_a_long_first_partition_takes_nothing_from_the_random_faults(seed, monkeypatch):
+    monkeypatch.setattr(runner, "aimed_faults", lambda *_: [])
     names, system = ["kill", "pause", "partition"], Electing(links=BusyLinks())
     (_, *stated), _ = ran(names, 30, seed, system, are_named=False)
     (_, *plain), _ = ran(names, 30, seed, are_named=False)
     assert [each.fault for each in stated] == [each.fault for each in plain] != []
+
+
+def test_aimed_faults_come_alone_and_within_the_time_limit():
+    system = MemorySystem(links=BusyLinks())
+    system.failover_s = 2
+    (first, *others), figures = ran(["kill", "pause", "partition"], 30, system=system)
+    aimed = [(row["fault"], row["targets"]) for row in figures["effects"][1:5]]
+    assert aimed[0][1][:2] == ["unheard", LEADER]
+    assert aimed[1][1][0] == "bridge" and aimed[1][1][-1] == LEADER
+    assert aimed[2:] == [("pause", [LEADER]), ("kill", [1, 2, 3])]
+    assert all(one.ended < following.begun for one, following in pairwise(others[:5]))
+    assert others[-1].ended - first.ended <= 30.001e9
 
 
 def test_the_figures_name_the_faults_that_ran_and_the_others():
