@@ -1,0 +1,164 @@
+"""Runs a toy through the suite's live runner, nemesis and checkers, without threads or waiting."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack, closing
+from functools import partial
+from pathlib import Path
+from random import Random
+from types import SimpleNamespace
+from typing import NamedTuple
+from unittest.mock import patch
+
+import trio
+import trio.testing
+
+from jepsen import deadlines, runs
+from jepsen.checkers.verdict import Verdict
+from jepsen.disks.disks import Disks
+from jepsen.faults import FAULTS, processes
+from jepsen.garbage_collection import gc_disabled
+from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
+from jepsen.live import runner
+from jepsen.live.runner import LivePlan, LiveRun
+from jepsen.systems.clocks import Clocks
+from jepsen.workers import ClientWorker
+from jepsen.workloads import WORKLOADS
+from tests.jepsen.toys.clock import Clock
+from tests.jepsen.toys.cluster import FAILOVER_S, Cluster, Connection
+from tests.jepsen.toys.services import Leases, State
+
+TIME_LIMIT_S = 30.0
+"""The default of `--time-limit`."""
+
+
+class ToySystem:
+    """The adapter of a toy."""
+
+    nodes = (1, 2, 3)
+    failover_s = FAILOVER_S
+    optional_operations = frozenset(["abandon"])
+    separate_clients = frozenset()
+    no_transfers = no_replacements = no_reassignments = "a toy has none"
+    clocks = Clocks(Path(), "a toy has none")
+    disks = Disks(Path(), nodes, "a toy has none")
+
+    def __init__(self, toy, clock, seed):
+        self._toy = toy
+        self.cluster = Cluster(clock, Random(f"toy/{seed}"), toy.bug, partial(State, toy.bug))
+        self.links = self.cluster.links
+        self.leases = Leases(self.cluster) if toy.workload == "lock" else None
+        self.highest_token = 0
+        """The highest token that the resource behind a lock has seen."""
+
+    def client(self, kind, node):
+        connection = Connection(self.cluster, node, follows_leader=self._toy.follows_leader)
+        return self._toy.client(self, connection)
+
+    def leader(self):
+        leader = max(self.cluster.leaders(), key=lambda node: node.term, default=None)
+        return leader and leader.number
+
+    def process_state(self, node):
+        return self.cluster.nodes[node].process
+
+    def ended(self):
+        return []
+
+    def kill(self, node):
+        self.cluster.kill(self.cluster.nodes[node])
+
+    terminate = kill
+
+    def pause(self, node):
+        if self.process_state(node) == "running":
+            self.cluster.nodes[node].process = "paused"
+
+    def resume(self, node):
+        if self.process_state(node) == "paused":
+            self.cluster.nodes[node].process = "running"
+
+    def heal(self):
+        for node in self.cluster.nodes.values():
+            self.cluster.start(node)
+
+
+class VirtualRun(LiveRun):
+    def __init__(self, clock, *arguments):
+        self.clock = clock
+        super().__init__(*arguments)
+
+    def now_ns(self):
+        return int(self.clock.now * 1e9)
+
+    def pause(self, seconds):
+        return self.clock.sleep(seconds)
+
+
+class VirtualWorker:
+    """A `ClientWorker` whose coroutines run on the toys' clock."""
+
+    def __init__(self, run, *arguments):
+        self._clock = run.clock
+        self._worker = ClientWorker(run, *arguments)
+
+    def __getattr__(self, name):
+        return lambda *arguments: self._clock.finish(getattr(self._worker, name)(*arguments))
+
+
+class Outcome(NamedTuple):
+    verdict: Verdict
+    history: list[Op]
+
+
+def with_its_fault(toy, seed, **options):
+    """Return the plan of `quorate jepsen run --nemesis FAULT`."""
+    return LivePlan([toy.fault], TIME_LIMIT_S, seed, **options)
+
+
+def with_all_faults(toy, seed):
+    """Return the plan of a run of `quorate jepsen test-all`."""
+    return LivePlan(list(FAULTS), TIME_LIMIT_S, seed, are_named=False)
+
+
+@gc_disabled()
+def run(toy, plan, adapter=ToySystem):
+    history = [Op(INFO, NEMESIS, RUN)]
+    with closing(Clock()) as clock, _without_threads(clock, plan.seed):
+        system, workload = adapter(toy, clock, plan.seed), WORKLOADS[toy.workload]()
+        plan, _ = runs.injectable(plan, system, workload)
+        live_run = VirtualRun(clock, plan, system, workload, history.append)
+        trio.run(_run, live_run, clock=trio.testing.MockClock(autojump_threshold=0))
+    live_run.record(INFO, NEMESIS, (RUN, "done"))
+    verdict = runs.judge(history, toy.workload)
+    verdict.figures |= live_run.figures()
+    runs._doubt_faults(verdict, plan.faults)
+    return Outcome(verdict, history)
+
+
+async def _run(live_run):
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(live_run.clock.follow_trio)
+        await live_run.run()
+        nursery.cancel_scope.cancel()
+
+
+def _without_threads(clock, seed):
+    async def run_sync(function, *arguments, **options):
+        await trio.lowlevel.checkpoint()
+        return function(*arguments)
+
+    stack = ExitStack()
+    for owner, name, replacement in (
+        (trio.to_thread, "run_sync", run_sync),
+        (deadlines, "in_thread", lambda what, seconds, call: call()),
+        (runs, "in_main_thread", lambda what, seconds, call: call()),
+        (runner, "ClientWorker", VirtualWorker),
+        (runner, "ThreadedClient", lambda open_client, results: open_client()),
+        (processes, "time", SimpleNamespace(sleep=clock.advance)),
+        # With these two, which Hypothesis uses as well, trio runs its tasks in a repeatable order.
+        (trio._core._run, "_ALLOW_DETERMINISTIC_SCHEDULING", True),
+        (trio._core._run, "_r", Random(seed)),
+    ):
+        stack.enter_context(patch.object(owner, name, replacement))
+    return stack
