@@ -12,7 +12,6 @@ from metadata.host import client as client_module
 from metadata.host.client import STALLED_S
 from metadata.host.stalls import MemberStall
 from metadata.store.errors import Unavailable
-from metadata.store.operations import Put
 from metadata.store.values import put, version
 from tests.metadata.host.virtual import local, run
 from tests.metadata.host.virtual_clients import CLIENTS, VirtualClients
@@ -49,6 +48,10 @@ class Scene(VirtualClients):
             self.drop_large_packets(self.leader, member)
         await self.healthy.put("large", LARGE)
 
+    def lose_requests(self):
+        """Lose all that the first follower forwards to the leader, while heartbeats pass."""
+        self.store.members[self.first].rpc._send = lambda node, frame: None
+
 
 @pytest.fixture
 def scene(monkeypatch):
@@ -74,7 +77,7 @@ def test_a_write_that_moves_is_applied_once(scene, is_forwarded):
         if is_forwarded:  # It is committed, but the member never learns that.
             await scene.stall()
         else:
-            scene.drop_large_packets(scene.first, scene.leader)
+            scene.lose_requests()
         assert (await client.txn([version("key") == 0], [put("key", LARGE)])).succeeded
         assert (await client.get("key")).version == 1
         assert client.visits == scene.followers
@@ -118,9 +121,7 @@ def test_a_lock_survives_the_move(scene, ttl, phase):
         client = await scene.client()
         async with client.lock("job", ttl=ttl) as held:
             await trio.sleep(ttl * (1 + phase))
-            # This also holds up the keep-alives, but the member still hears its leader.
-            scene.drop_large_packets(scene.first, scene.leader)
-            scene.store.ask(scene.first, Put(b"large", LARGE))
+            scene.lose_requests()
             await trio.sleep(2 * ttl)
             assert (await scene.healthy.leader("job")).key == held.key
         assert client.visits == scene.followers
