@@ -117,22 +117,11 @@ def ready(config: Path | None, output: str) -> None:
 
     Exits with 0 if it is ready, and otherwise with 1. Use it as the container's health check.
     """
-    import json
-
-    import trio
-
-    from cli.container.discovery import Discovery
+    from cli.container.readiness import reasons_not_ready
     from cli.container.settings import read_container
 
-    here = read_container(config, os.environ)
     with _preconditions():
-        body = trio.run(Discovery(here).own, "/readyz")
-    is_json = body.startswith(b"{")
-    reasons = json.loads(body)["reasons"] if is_json else ["the admin port does not respond"]
-    if here.declarations:
-        from cli.container.applying import unapplied
-
-        reasons += unapplied(here)
+        reasons = reasons_not_ready(read_container(config, os.environ))
     emit_record(output, {"ready": not reasons, "reasons": reasons})
     if reasons:
         raise Failed("the broker is not ready")

@@ -6,9 +6,9 @@ admin ports for their cluster (`discovery`). `decisions` has the rules: an empty
 cluster that has a controller, and only `quorate container bootstrap` creates a new one. `volume`
 then formats the directory.
 
-`applying` creates the topics that a file declares. `stopping` waits until the broker can stop
-safely, or until `uninstall` finds the Helm chart gone. `kubernetes` reads a label of the pod's
-node.
+`applying` creates the topics that a file declares, and `readiness` is the health check. `stopping`
+waits until the broker can stop safely, or until `uninstall` finds the Helm chart gone. `kubernetes`
+reads a label of the pod's node.
 """
 
 from __future__ import annotations

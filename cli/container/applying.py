@@ -11,9 +11,7 @@ from __future__ import annotations
 import json
 import os
 import subprocess
-import tempfile
 import time
-import zlib
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
@@ -21,6 +19,7 @@ from pathlib import Path
 from typing import Final
 
 from cli import variables
+from cli.container.readiness import APPLIED, outcome_file
 from cli.container.settings import INTERNAL_FACTORS, Container
 from cli.terminal.output import note
 from partitions.tools.apply.applying import apply_declarations
@@ -31,30 +30,15 @@ from partitions.tools.target import BOOTSTRAP_VARIABLE, Target
 from raftlog import launcher
 from raftlog.addresses import join
 
-APPLIED: Final = "applied"
 RETRY_S: Final = 2.0
-
-
-def _outcome(here: Container) -> Path:
-    return Path(tempfile.gettempdir(), f"quorate-apply-{zlib.crc32(bytes(here.data)):08x}")
 
 
 def _record(here: Container, text: str) -> None:
     try:
-        _outcome(here).write_text(text, "utf-8", "replace")
+        outcome_file(here).write_text(text, "utf-8", "replace")
     except OSError as error:
         cause = f"{variables.APPLY} needs a temporary folder that it can write to: {error}"
         raise PreconditionFailed(cause) from error
-
-
-def unapplied(here: Container) -> list[str]:
-    """Return why the topics and other resources that QUORATE_APPLY's file declares have not been
-    created yet, or an empty list once they have."""
-    try:
-        text = _outcome(here).read_text("utf-8")
-    except OSError as error:
-        text = str(error)
-    return [] if text == APPLIED else [f"{variables.APPLY}: {text}"]
 
 
 def check(here: Container, file: Path) -> None:

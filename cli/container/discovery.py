@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 import trio
 
 from cli.container.decisions import Seat
+from cli.container.readiness import RESPONSE_S
 from cli.container.settings import Container
 from cli.workers.endpoints import get
 from metadata.settings.addresses import Endpoint
@@ -18,11 +19,8 @@ from metadata.settings.consistency import ADMIN
 from partitions.ops import http, membership
 from partitions.ops.membership import BrokerMembership
 from partitions.server.host.tls import admin_client_context
-from partitions.tools.errors import Invalid
 from raftlog.addresses import split
 
-RESPONSE_S: Final = 30.0
-"""A container must respond within this time, which includes the DNS lookup."""
 PAUSE_S: Final = 1.0
 """The containers are polled again after this time."""
 
@@ -47,9 +45,8 @@ class Discovery:
         """Derive the addresses to poll from the container's settings. Raises Failed or
         Misconfigured."""
         settings, self._node = container.settings, container.node
-        if settings.admin_listener is None or not settings.admin_listener.port:
-            raise Invalid("admin.listener needs a port: containers find their cluster over it")
-        self.admin = settings.admin_listener
+        self.admin = container.admin
+        self._own_admin = container.own_admin
         self._tls = admin_client_context(settings)
         bootstrap = [Seat(None, *split(each)) for each in settings.bootstrap]
         own = Seat(self._node, *settings.peer_advertised_listener[1:])
@@ -61,9 +58,7 @@ class Discovery:
     async def own(self, path: str, accept: str = http.JSON) -> bytes:
         """GET a path from this container's own admin port. Return no bytes if it does not
         respond."""
-        loopback = "::1" if ":" in self.admin.host else "127.0.0.1"
-        host = loopback if self.admin.wildcard else self.admin.host
-        return await get(self.admin._replace(host=host), path, accept, RESPONSE_S, self._tls)
+        return await get(self._own_admin, path, accept, RESPONSE_S, self._tls)
 
     async def take(self, *, until_controller: bool = False) -> Responses:
         """Ask the admin ports of all known containers concurrently which cluster they belong to,

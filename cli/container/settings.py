@@ -24,7 +24,7 @@ from cli.variables import (
 )
 from metadata.input.files import SETTINGS, read_text
 from metadata.input.settings_files import as_text, parse_settings, read_settings
-from metadata.settings.addresses import parse_voters
+from metadata.settings.addresses import Endpoint, parse_voters
 from metadata.settings.environment import is_injected, kafka_variables, setting_name
 from metadata.settings.kafka.listeners import ADVERTISED, BOOTSTRAP, LISTENERS, VOTERS
 from metadata.settings.kafka.variables import read_variables
@@ -88,6 +88,21 @@ class Container(NamedTuple):
     def node(self) -> int:
         """Return the broker's `node.id`."""
         return self.settings.integer("node.id")
+
+    @property
+    def admin(self) -> Endpoint:
+        """Return the broker's `admin.listener`. Raises Invalid if that has no port."""
+        admin = self.settings.admin_listener
+        if admin is None or not admin.port:
+            raise Invalid("admin.listener needs a port: containers find their cluster over it")
+        return admin
+
+    @property
+    def own_admin(self) -> Endpoint:
+        """Return the address at which this container reaches its own admin port. Raises Invalid."""
+        admin = self.admin
+        loopback = "::1" if ":" in admin.host else "127.0.0.1"
+        return admin._replace(host=loopback) if admin.wildcard else admin
 
 
 def read_container(config: Path | None, environment: Mapping[str, str]) -> Container:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import socket
 import subprocess
 import sys
@@ -155,3 +156,21 @@ def test_a_rack_is_asked_for_only_in_a_pod_with_an_account(tmp_path) -> None:
     pod = {"KUBERNETES_SERVICE_HOST": "api.invalid", "KUBERNETES_SERVICE_PORT": "443"}
     with pytest.raises(PreconditionFailed, match="no readable token"):
         node_label("n", "zone", tmp_path, pod)
+
+
+def test_the_health_check_imports_neither_trio_nor_the_broker(tmp_path):
+    script = (
+        "import sys; from cli.main import main; main(['container', 'ready']);"
+        "heavy = {'trio', 'structlog', 'raftlog.core', 'partitions.client', 'metadata.cluster'};"
+        "print('imported:', *sorted(heavy & set(sys.modules)))"
+    )
+    with socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", 0))
+        variables = {
+            "QUORATE_ADMIN_LISTENER": f"127.0.0.1:{refusing.getsockname()[1]}",
+            "QUORATE_APPLY": str(tmp_path / "topics.toml"),
+        }
+        command = [sys.executable, "-c", script]
+        printed = subprocess.check_output(command, env=os.environ | variables, text=True)
+    assert "the admin port does not respond" in printed
+    assert printed.splitlines()[-1] == "imported:"
