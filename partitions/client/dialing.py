@@ -73,7 +73,10 @@ class _Lookup:
         self.expires = math.inf
         self.is_told = False
         # Not from a pool: the interpreter waits for a pool's threads at exit.
-        threading.Thread(target=self._run, args=[host], daemon=True).start()
+        try:
+            threading.Thread(target=self._run, args=[host], daemon=True).start()
+        except RuntimeError:  # No thread can be started, so only the resolver's own timeout holds.
+            self._run(host)
 
     def _run(self, host: str) -> None:
         try:

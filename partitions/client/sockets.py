@@ -54,7 +54,8 @@ class Sockets(SocketNetwork):
         """Run coroutines in threads, and return their results in order, or raise the first
         exception.
 
-        Neither Ctrl-C nor the exit of the process waits for the threads.
+        Neither Ctrl-C nor the exit of the process waits for the threads. If the machine is short
+        of threads, the coroutines share fewer, or run one after the other in the calling thread.
         """
         if len(works) <= 1:
             return [await work for work in works]
@@ -69,9 +70,14 @@ class Sockets(SocketNetwork):
                     except BaseException as error:  # raised in the caller
                         errors.append(error)
 
-        threads = [threading.Thread(target=serve, daemon=True) for _ in works[:THREADS_MAX]]
-        for thread in threads:
-            thread.start()
+        threads = []
+        with suppress(RuntimeError):  # No further thread can be started.
+            for _ in works[:THREADS_MAX]:
+                thread = threading.Thread(target=serve, daemon=True)
+                thread.start()
+                threads.append(thread)
+        if not threads:
+            return [await work for work in works]
         for thread in threads:
             thread.join()
         if errors:

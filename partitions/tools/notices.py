@@ -10,7 +10,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 SILENT_S = 2.0
 """A wait that takes longer than this many seconds is reported to the user."""
@@ -45,7 +45,8 @@ def waiting(text: str, after_s: float = SILENT_S) -> Iterator[threading.Timer]:
     timer = threading.Timer(after_s, note, (f"quorate: {text}",))
     timer.daemon = True
     if _reports_waits and not _muted:
-        timer.start()
+        with suppress(RuntimeError):  # Without a thread, the wait is not reported.
+            timer.start()
     try:
         yield timer
     finally:

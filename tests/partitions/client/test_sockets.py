@@ -9,8 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from partitions import wire
-from partitions.client import NO_RETRY, Client, ClientError, FailureStage
+from partitions.client import NO_RETRY, Client, ClientError, FailureStage, dialing
 from partitions.client.sockets import Sockets, run
+from partitions.tools import notices
 from partitions.wire.messages import message_classes
 from tests.live.waiting import wait_for
 from tests.partitions.tools.admin.test_security import PATIENCE_S, server
@@ -83,3 +84,24 @@ def test_works_run_at_once_and_their_errors_are_raised() -> None:
 
 def test_threads_that_build_a_schema_at_once_get_the_same_classes() -> None:
     assert message_classes.__wrapped__("heartbeat") is wire.heartbeat
+
+
+@pytest.mark.parametrize("threads_left", [0, 1])
+def test_work_goes_on_when_threads_run_out(monkeypatch, threads_left) -> None:
+    start, left = threading.Thread.start, list(range(threads_left))
+
+    def start_or_fail(thread) -> None:
+        if not left:
+            raise RuntimeError("can't start new thread")
+        left.pop()
+        start(thread)
+
+    async def look_up(number: int) -> int:
+        with notices.waiting("a long wait"):
+            assert dialing.resolve("localhost", PATIENCE_S)
+        return number
+
+    monkeypatch.setattr(threading.Thread, "start", start_or_fail)
+    monkeypatch.setattr(dialing, "_lookups", {})
+    monkeypatch.setattr(notices, "_reports_waits", True)
+    assert run(Sockets("test").gather([look_up(number) for number in range(3)])) == [0, 1, 2]
