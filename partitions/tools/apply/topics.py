@@ -40,6 +40,20 @@ LAG_S: Final = 5.0
 this many seconds for it to appear in a broker's metadata."""
 
 
+def _by_depth(topics: Sequence[DeclaredTopic]) -> list[list[DeclaredTopic]]:
+    """Return the plain topics, then their delay topics, then the delay topics of those, and so on.
+
+    In `topics`, a declared target comes before its delay topics.
+    """
+    depths: dict[str, int] = {}
+    stages: dict[int, list[DeclaredTopic]] = {}
+    for topic in topics:
+        depth = depths.get(topic.target, 0) + 1 if topic.target else 0
+        depths[topic.name] = depth
+        stages.setdefault(depth, []).append(topic)
+    return [stages[depth] for depth in sorted(stages)]
+
+
 class TopicComparison:
     """Compares the groups and topics that a file of `quorate apply` declares with one snapshot of
     the cluster.
@@ -70,10 +84,8 @@ class TopicComparison:
         """
         declared = self._declared
         yield from self._stage("groups", declared.groups, self._of_group)
-        yield from self._stage(
-            "topics", [x for x in declared.topics if not x.target], self._of_topic
-        )
-        yield from self._stage("delays", [x for x in declared.topics if x.target], self._of_topic)
+        for depth, some in enumerate(_by_depth(declared.topics)):
+            yield from self._stage(f"topics {depth}", some, self._of_topic)
 
     def _stage(
         self, stage: str, some: Sequence[D], plan: Callable[[D], Awaitable[list[ApplyStep]]]

@@ -287,3 +287,17 @@ def test_new_queues_are_not_compacted_whatever_the_default_is(apply, broker, quo
         broker.write(TopicPartition(name, 0), [1])  # without a key
     with pytest.raises(ClientError, match="key"):
         broker.write(TopicPartition("t", 0), [1])  # An existing topic keeps its policy.
+
+
+def test_a_delay_topic_grows_after_its_target_which_may_be_one_too(apply, broker, monkeypatch):
+    chain = "[rooms.c]\ntarget='b'\n[rooms.b]\ntarget='a'\n[topics.a]\npartitions="
+    changes(apply(f"{chain}1"))
+    usual, counts = applying._Run._take_together, []
+
+    def take(run, *arguments):
+        usual(run, *arguments)
+        counts.append([partitions(broker)[name] for name in "abc"])
+
+    monkeypatch.setattr(applying._Run, "_take_together", take)
+    changes(apply(f"{chain}2"))
+    assert counts == [[2, 1, 1], [2, 2, 1], [2, 2, 2]]
