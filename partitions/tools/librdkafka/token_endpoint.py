@@ -15,8 +15,6 @@ from typing import Any, Final
 _LOCATION: Final = "https.ca.location"
 _PEM: Final = "https.ca.pem"
 _RED_HAT_FILE: Final = Path("/etc/pki/tls/certs/ca-bundle.crt")
-_FIRST_VERSION: Final = 0x020B0000
-"""librdkafka knows these settings from 2.11.0 on."""
 _HASHED_NAME: Final = "[0-9a-f]" * 8 + ".[0-9]*"
 """In a folder of CAs, OpenSSL only reads the files with such a name."""
 _CERTIFICATE: Final = re.compile(r"-----BEGIN ((?:TRUSTED )?CERTIFICATE)-----[^-]+-----END \1-----")
@@ -25,17 +23,29 @@ _CERTIFICATE: Final = re.compile(r"-----BEGIN ((?:TRUSTED )?CERTIFICATE)-----[^-
 def with_system_cas(settings: dict[str, Any]) -> dict[str, Any]:
     """Add the system's CAs to the settings of a client with an HTTPS token endpoint, unless the
     user has named others."""
-    from confluent_kafka import libversion
-
     url = settings.get("sasl.oauthbearer.token.endpoint.url", "")
     has_own_cas = settings.get(_PEM) or settings.get(_LOCATION, "") not in ("", "probe")
-    if not url.lower().startswith("https://") or has_own_cas or libversion()[1] < _FIRST_VERSION:
+    if not url.lower().startswith("https://") or has_own_cas:
         return settings
-    certificates = _system_cas()
-    if not certificates:
+    pem = "".join(f"{certificate}\n" for certificate in _system_cas())
+    if not pem or not _is_accepted(pem):
         return settings
     others = {name: value for name, value in settings.items() if name != _LOCATION}
-    return others | {_PEM: "\n".join(certificates) + "\n"}
+    return others | {_PEM: pem}
+
+
+def _is_accepted(pem: str) -> bool:
+    """Return whether librdkafka takes CAs as text, by trying it on a client without brokers.
+
+    That needs librdkafka 2.11 and libcurl 7.77, and librdkafka does not tell libcurl's version.
+    """
+    from confluent_kafka import KafkaException, Producer
+
+    try:
+        Producer({_PEM: pem, "log_level": 0})
+    except KafkaException:
+        return False
+    return True
 
 
 def _system_cas() -> list[str]:

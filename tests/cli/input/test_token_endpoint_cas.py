@@ -51,7 +51,11 @@ def test_the_users_setting_wins(name):
     assert https_settings({name: "own"}) == {name: "own"}
 
 
-def test_nothing_is_set_without_https_or_for_an_older_librdkafka(monkeypatch):
+def test_nothing_is_set_without_https_or_for_a_librdkafka_that_refuses_it(monkeypatch):
+    def refuse(settings):
+        error = confluent_kafka.KafkaError(confluent_kafka.KafkaError._INVALID_ARG)
+        raise confluent_kafka.KafkaException(error)
+
     assert not https_settings({URL: "http://id.example"})
-    monkeypatch.setattr(confluent_kafka, "libversion", lambda: ("2.10.1", 0x020A01FF))
+    monkeypatch.setattr(confluent_kafka, "Producer", refuse)
     assert not https_settings({})
