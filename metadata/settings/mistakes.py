@@ -72,8 +72,11 @@ class _Hosts:
         return not set(self.addresses(one)).isdisjoint(self.addresses(other))
 
     def may_be_same(self, one: str, other: str) -> bool:
-        """Like `are_same`, but an IP address may also be that of a name which does not resolve."""
-        if is_name(one) != is_name(other) and not (self.addresses(one) and self.addresses(other)):
+        """Like `are_same`, but a name that does not resolve may also have the other's IP address,
+        or be its short or its full name."""
+        shorter, longer = sorted([_spelling(one), _spelling(other)], key=len)
+        may_be_alias = is_name(one) != is_name(other) or longer.startswith(f"{shorter}.")
+        if may_be_alias and not (self.addresses(one) and self.addresses(other)):
             return True
         return self.are_same(one, other)
 

@@ -118,6 +118,11 @@ LEGITIMATE = {
         "peer.listener": "192.0.2.1:1",
         VOTERS: voters("a.test:1", "b.test:1", "c.test:1"),
     },
+    "a short name for a full one, neither published yet": {
+        **ANY_PEER,
+        "peer.advertised.listener": "a.test:9192",
+        VOTERS: voters("a:9192", "b:9192", "c:9192"),
+    },
     "all on loopback": {
         "peer.listener": "127.0.0.1:1",
         "listeners": None,
