@@ -19,7 +19,7 @@ from cli.input.completion import complete_groups, complete_topics
 from cli.input.names import name_argument
 from cli.input.param_type import ParamType
 from cli.input.values import Amount, MomentType, as_given
-from cli.records.group_reader import GroupReader, Wants
+from cli.records.group_reader import RESET_SETTINGS, GroupReader, Wants
 from cli.records.ranges import (
     LAST_MAX,
     Ranges,
@@ -66,6 +66,7 @@ from partitions.tools.librdkafka import clients, renewing
 from partitions.tools.librdkafka.logins import FailedLogins
 from partitions.tools.librdkafka.messages import arrived
 from partitions.tools.notices import SILENT_S, ProgressReporter
+from partitions.tools.open_transactions import cut_short_warning
 from partitions.tools.words import noun_for
 from raftlog.system import reader_left
 
@@ -145,7 +146,8 @@ def selection_options(command: Command) -> Command:
             "--until-end",
             "-e",
             is_flag=True,
-            help="Stop at the offsets that were the end when the command started.",
+            help="Stop at the offsets that were the end when the command started. An open "
+            "transaction stops its partitions earlier, with a warning.",
         ),
     ]
     return passed_as("wanted", _selection, options, command)
@@ -290,9 +292,12 @@ def consume(
     if group is not None:
         refuse_partitions(wanted)
         require_stdout()
-        if is_given("offset") or is_given("from_beginning"):
-            target = target.without("auto.offset.reset")
         start = str(wanted.offset)
+        if not (is_given("offset") or is_given("from_beginning")):
+            for name, value in target.client_settings:
+                if name in RESET_SETTINGS:
+                    start = value
+        target = target.without(*RESET_SETTINGS)
         reader = GroupReader(group, wanted.topics, start, count, wanted.until_end, commit, wants)
         shown = consume_group(reader, count, printer, target, idle_ms)
     else:
@@ -334,6 +339,8 @@ def consume_group(
             source = reader.matching(source)
             shown = copy(source, count, printer, sys.stdout.buffer, told=reader.ends)
             reader.printed_all()
+            if shown != count:
+                warn_if_cut_short(reader.cut_short())
             return shown
         finally:
             try:
@@ -372,12 +379,21 @@ def consume_partitions(
             there.also(Address(str(each.host), each.port) for each in found.brokers.values())
             partitions = partitions_in(found, wanted, target)
             interrupts.check()
-            source = until_idle(selected(client, partitions, wanted, checked, target), idle_ms)
-            source = matching(within_times(source, wanted), wants)
+            source, cut_short = selected(client, partitions, wanted, checked, target)
+            source = matching(within_times(until_idle(source, idle_ms), wanted), wants)
             told = wanted.ends or count is not None
-            return copy(source, count, printer, sys.stdout.buffer, told=told)
+            shown = copy(source, count, printer, sys.stdout.buffer, told=told)
+            if shown != count:
+                warn_if_cut_short(cut_short)
+            return shown
         finally:
             clients.close(client)
+
+
+def warn_if_cut_short(ends: dict[TopicAndPartition, int]) -> None:
+    """Warn of the partitions, if any, whose reads open transactions have ended at these offsets."""
+    if ends:
+        note(f"quorate: warning: {cut_short_warning(ends)}")
 
 
 def selected(
@@ -386,9 +402,9 @@ def selected(
     wanted: RecordSelection,
     checked: Callable[[Iterator[list[Message]]], Iterator[list[Message]]],
     target: Target,
-) -> Iterator[list[Message]]:
+) -> tuple[Iterator[list[Message]], dict[TopicAndPartition, int]]:
     """Assign the partitions to the consumer, and return batches of the records at the offsets that
-    the command's options (`wanted`) select.
+    the command's options (`wanted`) select. Also return where open transactions cut them short.
 
     `checked` wraps every iterator of batches, including those that find the records for --last, so
     that the caller can run its checks between polls.
@@ -403,15 +419,17 @@ def selected(
         if wanted.since_ms is None and not str(wanted.offset).startswith("-"):
             starts = dict.fromkeys(partitions, _start(wanted.offset))
         else:
-            starts = {p: r.start for p, r in ranges_of(client, partitions, wanted, target).items()}
+            ranges, _ = ranges_of(client, partitions, wanted, target)
+            starts = {partition: offsets.start for partition, offsets in ranges.items()}
         client.assign([TopicPartition(*partition, start) for partition, start in starts.items()])
-        return checked(batches(client, None, target))
-    ranges = ranges_of(client, partitions, wanted, target)
+        return checked(batches(client, None, target)), {}
+    ranges, cut_short = ranges_of(client, partitions, wanted, target)
     if wanted.last is not None:
         ranges = last_records(ranges, wanted.last, records)
         if wanted.last <= RECORDS_PER_POLL:
-            return iter([by_time(records(ranges))])
-    return checked(read_ranges(client, ranges, target, from_log_start=_from_log_start(wanted)))
+            return iter([by_time(records(ranges))]), cut_short
+    source = read_ranges(client, ranges, target, from_log_start=_from_log_start(wanted))
+    return checked(source), cut_short
 
 
 def _from_log_start(wanted: RecordSelection) -> bool:

@@ -12,6 +12,7 @@ from partitions.tools.admin.topic_partitions import TopicAndPartition
 from partitions.tools.librdkafka import clients
 from partitions.tools.librdkafka.messages import arrived
 from partitions.tools.notices import SILENT_S, waiting
+from partitions.tools.open_transactions import PATIENCE_S
 from partitions.tools.target import Target
 
 if TYPE_CHECKING:
@@ -21,9 +22,22 @@ COMMIT_S = 1.0
 COMMITTED_S = 5.0
 """The longest wait for the offsets that the group has committed."""
 RECORDS_PER_POLL = 1000
+RESET_SETTINGS = ("auto.offset.reset", "topic.auto.offset.reset")
+"""librdkafka's two names for where to start without a valid committed offset."""
+_EARLIEST = ("earliest", "smallest", "beginning")
 
 Wants = Callable[["Message"], bool]
 """A function of this type returns whether a record is to be printed."""
+
+
+def _fetched_watermarks(client: Consumer, partition: TopicAndPartition) -> tuple[int, int]:
+    """Return the log start offset and the high watermark of the partition's latest Fetch response.
+
+    This sends no request. An offset is negative if it is unknown.
+    """
+    from confluent_kafka import TopicPartition
+
+    return client.get_watermark_offsets(TopicPartition(*partition), cached=True)
 
 
 class GroupReader:
@@ -44,8 +58,8 @@ class GroupReader:
         commit: bool,
         wants: Wants | None = None,
     ) -> None:
-        """`start` is `earliest` or `latest`, and applies to partitions without a committed
-        offset."""
+        """`start` is a value of `auto.offset.reset`, and applies to partitions without a committed
+        offset. The user's client settings must not override it."""
         self.group = group
         self.topics = topics
         self.ends = until_end or count is not None
@@ -55,7 +69,11 @@ class GroupReader:
         self._until_end = until_end
         self._commits = commit
         self._assigned: set[TopicAndPartition] | None = None
-        self._at_end: set[TopicAndPartition] = set()
+        self._at_end: dict[TopicAndPartition, int] = {}
+        """The end of each partition that has no more to read: its last stable offset."""
+        self._high_watermarks: dict[TopicAndPartition, int] = {}
+        """Each partition's high watermark when this member began to read it."""
+        self._patience_ends: float | None = None
         self._yielded: dict[TopicAndPartition, int] = {}
         self._printed: dict[TopicAndPartition, int] = {}
         """The offset after the last printed record of each partition."""
@@ -96,10 +114,12 @@ class GroupReader:
                 partition = (event.topic() or "", event.partition() or 0)
                 if is_record(event):
                     batch.append(event)
-                    self._at_end.discard(partition)
+                    self._at_end.pop(partition, None)
                     self._yielded[partition] = (event.offset() or 0) + 1
                 elif event.error() is not None and self._is_end(event):
                     self._reach_end(client, partition, event.offset() or 0)
+            for partition in {*self._yielded, *self._at_end} - self._high_watermarks.keys():
+                _, self._high_watermarks[partition] = _fetched_watermarks(client, partition)
             if self._left is not None:
                 self._left -= len(batch)
             if self._assigned is None and not told and time.monotonic() - began > SILENT_S:
@@ -179,7 +199,19 @@ class GroupReader:
     def _done(self) -> bool:
         if self._left == 0:
             return True
-        return self._until_end and self._assigned is not None and self._at_end >= self._assigned
+        if not self._until_end or self._assigned is None or self._assigned - self._at_end.keys():
+            return False
+        if self._patience_ends is None:
+            self._patience_ends = time.monotonic() + PATIENCE_S
+        return not self.cut_short() or time.monotonic() > self._patience_ends
+
+    def cut_short(self) -> dict[TopicAndPartition, int]:
+        """Return the offsets at which open transactions hold up this member's partitions."""
+        return {
+            partition: end
+            for partition, end in self._at_end.items()
+            if end < self._high_watermarks.get(partition, end)
+        }
 
     def _reach_end(self, client: Consumer, partition: TopicAndPartition, end: int) -> None:
         """Note a partition's end, and pass the offsets before it that have nothing to print.
@@ -188,11 +220,14 @@ class GroupReader:
         that may have jumped to the end commits nothing, so `--from-beginning` still works later.
         Nor does one that has read no record, if its commit would erase an application's metadata.
         """
-        self._at_end.add(partition)
+        self._at_end[partition] = end
         passed = self._yielded.get(partition, end)
-        if partition not in self._yielded and self._start == "earliest" and self._commits and end:
+        if partition not in self._yielded and self._commits and end:
             passed = self._inherited_offsets(client).get(partition, end)
-        if end > passed:
+        # librdkafka only applies `auto.offset.reset` if its position is not in the log.
+        log_start, _ = _fetched_watermarks(client, partition)
+        may_have_jumped = self._start.lower() not in _EARLIEST and not 0 <= log_start <= passed
+        if end > passed and not may_have_jumped:
             self._yielded[partition] = end
 
     def _inherited_offsets(self, client: Consumer) -> dict[TopicAndPartition, int]:
@@ -224,6 +259,8 @@ class GroupReader:
             (topic_partition.topic, topic_partition.partition) for topic_partition in partitions
         }
         self._at_end.clear()
+        self._high_watermarks.clear()
+        self._patience_ends = None
         self._inherited = None
         if not partitions:
             note(

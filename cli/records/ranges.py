@@ -17,10 +17,12 @@ from partitions.tools.admin.connecting import run
 from partitions.tools.admin.topic_partitions import TopicAndPartition, positions
 from partitions.tools.librdkafka import clients
 from partitions.tools.notices import waiting
+from partitions.tools.open_transactions import await_stable_offsets
 from partitions.tools.target import Target
+from partitions.tools.threads import started
 
 if TYPE_CHECKING:
-    from confluent_kafka import Consumer, Message, TopicPartition
+    from confluent_kafka import Consumer, Message
 
 POLL_S = 0.2
 REFRESH_S = 2.0
@@ -71,12 +73,18 @@ def partition_of(message: Message) -> TopicAndPartition:
 
 def ranges_of(
     client: Consumer, partitions: list[TopicAndPartition], wanted: RecordSelection, target: Target
-) -> Ranges:
+) -> tuple[Ranges, dict[TopicAndPartition, int]]:
     """Return, for each partition, the range of already written offsets that the selection `wanted`
-    covers. Even if a range is empty, its start is the offset from which to consume new records."""
+    covers. Even if a range is empty, its start is the offset from which to consume new records.
+
+    If the selection ends, also return the offsets at which open transactions cut its ranges short.
+    """
     # Get the end offsets before looking up the times. In the other order, a record that arrives in
     # between would be found by neither, and be skipped.
-    logs = _watermarks_of_all(client, partitions, target)
+    if wanted.ends:
+        logs, held_up = _stable_offsets(client, partitions, target)
+    else:
+        logs, held_up = _watermarks_of_all(client, partitions, target), []
     since, stops = (
         _at(time_ms, partitions, target) for time_ms in (wanted.since_ms, wanted.stop_ms)
     )
@@ -94,7 +102,39 @@ def ranges_of(
         if short:
             which = f"partition{'s' * (len(short) > 1)} {named(short, len(wanted.topics) > 1)}"
             note(f"quorate: {which} end{'s' * (len(short) == 1)} before offset {wanted.offset}")
-    return found
+    cut_short = {partition: logs[partition][1] for partition in held_up}
+    for partition, stop in stops.items():
+        if stop <= cut_short.get(partition, -1):  # The selection ends before the transaction.
+            del cut_short[partition]
+    return found, cut_short
+
+
+def _stable_offsets(
+    client: Consumer, partitions: list[TopicAndPartition], target: Target
+) -> tuple[dict[TopicAndPartition, tuple[int, int]], list[TopicAndPartition]]:
+    """Return each partition's first and last stable offset, and those with an open transaction.
+
+    librdkafka lists offsets with its consumer's isolation level. So a second consumer asks for the
+    high watermarks, at the same time, which adds no wait.
+    """
+    uncommitted = {"isolation.level": "read_uncommitted"}
+    second = clients.new_consumer(target.without(*uncommitted), **uncommitted)
+    asking = started(lambda: _listed(second, partitions, LATEST, target))
+    try:
+        logs = _watermarks_of_all(client, partitions, target)
+        high_watermarks = asking.result()
+        for partition in logs.keys() - high_watermarks.keys():
+            _, high_watermarks[partition] = watermarks(second, partition, target)
+    finally:
+        asking.exception()  # This waits until the thread no longer uses the consumer.
+        clients.close(second)
+
+    def ask_again(some: list[TopicAndPartition]) -> dict[TopicAndPartition, int]:
+        return _listed(client, some, LATEST, target)
+
+    ends = {partition: end for partition, (_, end) in logs.items()}
+    held_up = await_stable_offsets(ends, high_watermarks, ask_again)
+    return {partition: (logs[partition][0], end) for partition, end in ends.items()}, held_up
 
 
 def named(partitions: Iterable[TopicAndPartition], with_topics: bool) -> str:
@@ -171,32 +211,39 @@ def _watermarks_of_all(
     A partition that these leave open is asked for singly, which waits for a leader and names the
     cause.
     """
-    from confluent_kafka import KafkaException, TopicPartition
-
-    def listed(special_time: int) -> dict[TopicAndPartition, int]:
-        asked = [TopicPartition(*partition, special_time) for partition in partitions]
-        answers = client.offsets_for_times(asked, timeout=target.timeout_s / 2)
-        return {(x.topic, x.partition): x.offset for x in answers if not x.error and x.offset >= 0}
-
     found = {}
     if len(partitions) > 1:
-        with suppress(KafkaException), waiting("asking for offsets: waiting for the leaders"):
-            lows, highs = listed(EARLIEST), listed(LATEST)
+        with waiting("asking for offsets: waiting for the leaders"):
+            lows = _listed(client, partitions, EARLIEST, target)
+            highs = _listed(client, partitions, LATEST, target) if lows else {}
             found = {each: (lows[each], highs[each]) for each in lows.keys() & highs.keys()}
     return {
-        partition: found.get(partition) or watermarks(client, TopicPartition(*partition), target)
+        partition: found.get(partition) or watermarks(client, partition, target)
         for partition in partitions
     }
 
 
-def watermarks(
-    client: Consumer, topic_partition: TopicPartition, target: Target
-) -> tuple[int, int]:
+def _listed(
+    client: Consumer, partitions: list[TopicAndPartition], special_time: int, target: Target
+) -> dict[TopicAndPartition, int]:
+    """Return the EARLIEST or LATEST offsets of those partitions for which the request succeeds."""
+    from confluent_kafka import KafkaException, TopicPartition
+
+    asked = [TopicPartition(*partition, special_time) for partition in partitions]
+    try:
+        answers = client.offsets_for_times(asked, timeout=target.timeout_s / 2)
+    except KafkaException:
+        return {}
+    return {(x.topic, x.partition): x.offset for x in answers if not x.error and x.offset >= 0}
+
+
+def watermarks(client: Consumer, partition: TopicAndPartition, target: Target) -> tuple[int, int]:
     """Return a partition's first and next offset. Wait for a leader, which librdkafka would not
     do."""
     from confluent_kafka import KafkaError as Codes
-    from confluent_kafka import KafkaException
+    from confluent_kafka import KafkaException, TopicPartition
 
+    topic_partition = TopicPartition(*partition)
     # librdkafka maps LEADER_NOT_AVAILABLE to the first; that the partition exists was checked
     # before.
     between_leaders = (Codes._UNKNOWN_PARTITION, Codes.NOT_LEADER_FOR_PARTITION)

@@ -16,7 +16,7 @@ from cli.terminal.interrupts import Interrupts
 from cli.terminal.progress import ReachabilityReporter
 from partitions.tools.errors import Failed
 
-PLACE = TopicPartition("t", 0)
+PLACE = ("t", 0)
 
 
 class Asked:

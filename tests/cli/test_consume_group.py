@@ -46,6 +46,7 @@ class Member:
         self.values = values
         self.commits: list[dict[int, int]] = []
         self.inherited = TopicPartition("t", 0, OFFSET_INVALID)
+        self.watermarks = (0, 0)
         self._failure = failure
 
     def subscribe(self, topics: list[str], on_assign: Any, on_revoke: Any) -> None:
@@ -58,6 +59,9 @@ class Member:
 
     def committed(self, partitions: list[TopicPartition], timeout: float) -> list[TopicPartition]:
         return [self.inherited]
+
+    def get_watermark_offsets(self, partition: TopicPartition, cached: bool) -> tuple[int, int]:
+        return self.watermarks
 
     def commit(self, offsets: list[TopicPartition], asynchronous: bool) -> None:
         if self._failure is not None:
@@ -146,6 +150,48 @@ def test_a_reader_that_prints_nothing_erases_no_metadata(offset, metadata, commi
     list(source)
     reader.commit_printed(member, TARGET)
     assert member.commits == commits
+
+
+@pytest.mark.parametrize(
+    ("inherited", "events", "commits"),
+    [
+        pytest.param(3, [], [{0: 5}], id="only aborted records follow the commit"),
+        pytest.param(2, [], [], id="the commit is before the log's start"),
+        pytest.param(0, [Event(0)], [{0: 1}], id="retention has overtaken the reader"),
+    ],
+)
+def test_latest_passes_offsets_only_if_it_has_not_jumped(inherited, events, commits):
+    member = Member([*events, Event(5, end=True)])
+    member.inherited, member.watermarks = TopicPartition("t", 0, inherited), (3, 5)
+    reader = GroupReader("g", ("t",), "latest", count=None, until_end=True, commit=True)
+    list(reader.settled(reader.batches(member, is_record)))
+    reader.commit_printed(member, TARGET)
+    assert member.commits == commits
+
+
+@pytest.mark.parametrize(
+    "setting",
+    ["auto.offset.reset=latest", "auto.offset.reset=END", "topic.auto.offset.reset=largest"],
+)
+def test_a_jump_by_a_client_setting_is_not_committed(quorate, mock, setting):
+    topic = group = setting.replace("=", "-")
+    mock.create(topic)
+    mock.fill(topic, 1, [b"skipped"])
+    result = quorate("consume", topic, "-b", mock.bootstrap, "-g", group, "-e", "-X", setting)
+    assert (result.code, result.out) == (0, ""), result.err
+    assert committed(mock, group, topic)[1] < 0
+
+
+def test_a_transaction_that_ends_soon_cuts_nothing_short(monkeypatch):
+    monkeypatch.setattr("cli.records.group_reader.PATIENCE_S", 600)
+    member = Member([Event(0), Event(1, end=True)])
+    member.watermarks = (0, 3)
+    reader, source = reading(member, until_end=True)
+    next(source)
+    assert reader.cut_short() == {("t", 0): 1}
+    member.values, member.watermarks = [Event(1), Event(4, end=True)], (0, 9)
+    assert [event.offset() for batch in source for event in batch] == [1]
+    assert reader.cut_short() == {}
 
 
 def test_printed_records_are_committed_before_others_get_the_partition() -> None:

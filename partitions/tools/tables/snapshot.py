@@ -9,9 +9,15 @@ from typing import Final
 
 from partitions.client import Client, TopicPartition
 from partitions.client.offsets import EARLIEST, LATEST
-from partitions.tools.admin.connecting import run
-from partitions.tools.admin.topic_partitions import PartitionSelection, existing, positions
+from partitions.tools.admin.connecting import complete, run
+from partitions.tools.admin.topic_partitions import (
+    PartitionSelection,
+    TopicAndPartition,
+    existing,
+    positions,
+)
 from partitions.tools.errors import Denied, Failed
+from partitions.tools.open_transactions import await_stable_offsets
 from partitions.tools.tables.fetching import (
     NOTHING_UNUSED,
     DeletedRange,
@@ -51,6 +57,8 @@ class TopicSnapshot:
         self._whole: dict[int, range] = {}
         self._without_late: dict[int, range] = {}
         self.ranges: dict[int, range] = {}
+        self.cut_short: dict[TopicAndPartition, int] = {}
+        """The offsets at which open transactions end ranges that would otherwise go further."""
         self._topic_id = run(target, self._find_ranges)
 
     async def _find_ranges(self, client: Client) -> bytes:
@@ -61,17 +69,21 @@ class TopicSnapshot:
                 await existing(client, [PartitionSelection(self._topic, tuple(bound))])
         topic_id = await client.topic_id(self._topic)
 
-        async def at(time_ms: int | None) -> dict[int, int]:
+        async def at(time_ms: int | None, *, committed: bool = True) -> dict[int, int]:
             if time_ms is None:
                 return {}
-            found = await positions(client, dict.fromkeys(partitions, time_ms), committed=True)
+            found = await positions(client, dict.fromkeys(partitions, time_ms), committed=committed)
             return {
                 topic_partition[1]: offset
                 for topic_partition, offset in found.required().items()
                 if offset >= 0
             }
 
-        ends, firsts, since = await at(LATEST), await at(EARLIEST), await at(options.since_ms)
+        high_watermarks, ends = await client.network.gather(
+            [at(LATEST, committed=False), at(LATEST)]
+        )
+        held_up = await_stable_offsets(ends, high_watermarks, lambda _: complete(at(LATEST)))
+        firsts, since = await at(EARLIEST), await at(options.since_ms)
         until = await at(options.until_ms)
         # Timestamps need not rise with offsets, and no request finds the last record before a time.
         # So only the user can tell that the rest of a partition has no row.
@@ -86,6 +98,9 @@ class TopicSnapshot:
             self.ranges[partition] = range(start, stop)
             self._without_late[partition] = range(start, min(stop, until.get(partition, stop)))
             self._whole[partition] = range(firsts[partition], end)
+            has_own_end = partition in late or _bound(options.end_offset, partition, end + 1) <= end
+            if partition in held_up and not has_own_end:
+                self.cut_short[self._topic, partition] = end
         return topic_id
 
     @property

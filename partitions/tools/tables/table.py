@@ -11,6 +11,7 @@ import numpy as np
 import pyarrow as pa
 
 from partitions.tools.errors import Invalid
+from partitions.tools.open_transactions import cut_short_warning
 from partitions.tools.tables import json_fields
 from partitions.tools.tables.columns import Column, Misfit
 from partitions.tools.tables.fetching import DeletedRange, RecordColumns, Unused
@@ -184,8 +185,10 @@ class TopicTable:
 
     def cautions(self, selection: Selection = None) -> list[str]:
         """Return warnings about the columns in `selection` (all for None) whose values may surprise
-        the user, such as times that were truncated to microseconds."""
+        the user, such as times that were truncated to microseconds, and about missing rows."""
+        cut_short = self._snapshot.cut_short
         return [
+            *([cut_short_warning(cut_short)] if cut_short else []),
             *json_fields.warnings(self.topic, self.outline, selection, for_sql=self._for_sql),
             *self._cautions_of_values(selection),
             *self._cautions_of_columns(selection),

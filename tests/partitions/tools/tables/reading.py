@@ -77,7 +77,9 @@ def only_committed_records_count(topic):
         end(PATIENCE_S)
     producer.begin_transaction()
     topic.send("open")
-    assert topic.values(client_settings={"isolation.level": "read_uncommitted"}) == ["committed"]
+    with pytest.warns(UserWarning, match="open transaction"):
+        values = topic.values(client_settings={"isolation.level": "read_uncommitted"})
+    assert values == ["committed"]
     producer.commit_transaction(PATIENCE_S)
     wait_for(lambda: topic.values() == ["committed", "open"], PATIENCE_S, "the commit to show")
 

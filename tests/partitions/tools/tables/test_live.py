@@ -176,6 +176,39 @@ def test_latest_keeps_its_end_where_nothing_was_compacted(compacted, topic):
         assert len(table.read_all()) == count
 
 
+def test_a_read_that_an_open_transaction_cuts_short_says_so(topic, sql, quorate, bootstrap):
+    def consume(*options):
+        return quorate("consume", topic.name, "-b", bootstrap, f"--timeout={PATIENCE_S}", *options)
+
+    def results():
+        count = sql(f"select count(*) from {topic.name}")
+        return count, consume("-e"), consume("--last=5"), consume("-e", "-g", topic.name)
+
+    topic.send("first")
+    other = Producer(topic.settings | {"transactional.id": topic.name})
+    other.init_transactions(PATIENCE_S)
+    other.begin_transaction()
+    for partition in (0, 1):
+        other.produce(topic.name, "undecided", partition=partition)
+    assert other.flush(PATIENCE_S) == 0
+    topic.send("later")
+
+    hidden = f"{topic.name} partition 0 from offset 1, {topic.name} partition 1 from offset 0; "
+    for result in results():
+        assert result.code == 0 and f"{hidden}`quorate txn list" in result.err, result.err
+    with pytest.warns(UserWarning, match=hidden):
+        assert topic.values() == ["first"]
+    assert topic.values(end_offset={0: 1, 1: 0}) == ["first"]
+    for options in (("--count=1",), ("-X", "isolation.level=read_uncommitted")):
+        assert "transaction" not in consume("-e", *options).err
+
+    other.abort_transaction(PATIENCE_S)
+    wait_for(lambda: "transaction" not in consume("-e").err, PATIENCE_S, "the abort to show")
+    for result in results():
+        assert result.code == 0 and "transaction" not in result.err
+    topic.admin.delete_consumer_groups([topic.name])[topic.name].result(PATIENCE_S)
+
+
 def test_another_topic_of_the_same_name_is_an_error(topic, bootstrap):
     table = topic.send("one").table()
     topic.admin.delete_topics([topic.name])[topic.name].result(PATIENCE_S)
