@@ -28,6 +28,7 @@ from cli.records.ranges import (
     last_records,
     named,
     ranges_of,
+    uncommitted_consumer,
 )
 from cli.records.rendering import (
     DEFAULT_FORMAT,
@@ -369,6 +370,7 @@ def consume_partitions(
     if wanted.last is not None:
         settings["fetch.wait.max.ms"] = 10  # a fetch that waits at the end delays the next range
     client = renewing.consumer(target, **settings)
+    uncommitted = uncommitted_consumer(target) if wanted.ends else None
 
     def checked(source: Iterator[list[Message]]) -> Iterator[list[Message]]:
         return watched(source, interrupts, there, sys.stdout.buffer)
@@ -379,7 +381,7 @@ def consume_partitions(
             there.also(Address(str(each.host), each.port) for each in found.brokers.values())
             partitions = partitions_in(found, wanted, target)
             interrupts.check()
-            source, cut_short = selected(client, partitions, wanted, checked, target)
+            source, cut_short = selected(client, uncommitted, partitions, wanted, checked, target)
             source = matching(within_times(until_idle(source, idle_ms), wanted), wants)
             told = wanted.ends or count is not None
             shown = copy(source, count, printer, sys.stdout.buffer, told=told)
@@ -398,6 +400,7 @@ def warn_if_cut_short(ends: dict[TopicAndPartition, int]) -> None:
 
 def selected(
     client: Consumer,
+    uncommitted: Consumer | None,
     partitions: list[TopicAndPartition],
     wanted: RecordSelection,
     checked: Callable[[Iterator[list[Message]]], Iterator[list[Message]]],
@@ -423,7 +426,7 @@ def selected(
             starts = {partition: offsets.start for partition, offsets in ranges.items()}
         client.assign([TopicPartition(*partition, start) for partition, start in starts.items()])
         return checked(batches(client, None, target)), {}
-    ranges, cut_short = ranges_of(client, partitions, wanted, target)
+    ranges, cut_short = ranges_of(client, partitions, wanted, target, uncommitted)
     if wanted.last is not None:
         ranges = last_records(ranges, wanted.last, records)
         if wanted.last <= RECORDS_PER_POLL:

@@ -71,18 +71,33 @@ def partition_of(message: Message) -> TopicAndPartition:
     return message.topic() or "", message.partition() or 0
 
 
+def uncommitted_consumer(target: Target) -> Consumer:
+    """Create a second consumer, to ask for high watermarks.
+
+    librdkafka lists offsets with its consumer's isolation level, so the first one only learns the
+    last stable offsets. Create both together: they then connect at the same time.
+    """
+    uncommitted = {"isolation.level": "read_uncommitted"}
+    return clients.new_consumer(target.without(*uncommitted), **uncommitted)
+
+
 def ranges_of(
-    client: Consumer, partitions: list[TopicAndPartition], wanted: RecordSelection, target: Target
+    client: Consumer,
+    partitions: list[TopicAndPartition],
+    wanted: RecordSelection,
+    target: Target,
+    uncommitted: Consumer | None = None,
 ) -> tuple[Ranges, dict[TopicAndPartition, int]]:
     """Return, for each partition, the range of already written offsets that the selection `wanted`
     covers. Even if a range is empty, its start is the offset from which to consume new records.
 
-    If the selection ends, also return the offsets at which open transactions cut its ranges short.
+    With an `uncommitted_consumer`, which is then closed, also return the offsets at which open
+    transactions cut the ranges short.
     """
     # Get the end offsets before looking up the times. In the other order, a record that arrives in
     # between would be found by neither, and be skipped.
-    if wanted.ends:
-        logs, held_up = _stable_offsets(client, partitions, target)
+    if uncommitted is not None:
+        logs, held_up = _stable_offsets(client, uncommitted, partitions, target)
     else:
         logs, held_up = _watermarks_of_all(client, partitions, target), []
     since, stops = (
@@ -110,24 +125,21 @@ def ranges_of(
 
 
 def _stable_offsets(
-    client: Consumer, partitions: list[TopicAndPartition], target: Target
+    client: Consumer, uncommitted: Consumer, partitions: list[TopicAndPartition], target: Target
 ) -> tuple[dict[TopicAndPartition, tuple[int, int]], list[TopicAndPartition]]:
     """Return each partition's first and last stable offset, and those with an open transaction.
 
-    librdkafka lists offsets with its consumer's isolation level. So a second consumer asks for the
-    high watermarks, at the same time, which adds no wait.
+    Both consumers ask at the same time, so that the high watermarks add no wait.
     """
-    uncommitted = {"isolation.level": "read_uncommitted"}
-    second = clients.new_consumer(target.without(*uncommitted), **uncommitted)
-    asking = started(lambda: _listed(second, partitions, LATEST, target))
+    asking = started(lambda: _listed(uncommitted, partitions, LATEST, target))
     try:
         logs = _watermarks_of_all(client, partitions, target)
         high_watermarks = asking.result()
         for partition in logs.keys() - high_watermarks.keys():
-            _, high_watermarks[partition] = watermarks(second, partition, target)
+            _, high_watermarks[partition] = watermarks(uncommitted, partition, target)
     finally:
         asking.exception()  # This waits until the thread no longer uses the consumer.
-        clients.close(second)
+        clients.close(uncommitted)
 
     def ask_again(some: list[TopicAndPartition]) -> dict[TopicAndPartition, int]:
         return _listed(client, some, LATEST, target)
