@@ -57,6 +57,7 @@ from cli.terminal.output import note, require_stdout
 from cli.terminal.progress import ReachabilityReporter
 from metadata.input.text import hint
 from metadata.input.units import MILLISECONDS
+from partitions.tools.admin.open_transactions import cut_short_warning
 from partitions.tools.admin.topic_partitions import (
     PartitionSelection,
     TopicAndPartition,
@@ -67,7 +68,6 @@ from partitions.tools.librdkafka import clients, renewing
 from partitions.tools.librdkafka.logins import FailedLogins
 from partitions.tools.librdkafka.messages import arrived
 from partitions.tools.notices import SILENT_S, ProgressReporter
-from partitions.tools.open_transactions import cut_short_warning
 from partitions.tools.words import noun_for
 from raftlog.system import reader_left
 

@@ -8,11 +8,11 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from cli.terminal.output import note
+from partitions.tools.admin.open_transactions import PATIENCE_S
 from partitions.tools.admin.topic_partitions import TopicAndPartition
 from partitions.tools.librdkafka import clients
 from partitions.tools.librdkafka.messages import arrived
 from partitions.tools.notices import SILENT_S, waiting
-from partitions.tools.open_transactions import PATIENCE_S
 from partitions.tools.target import Target
 
 if TYPE_CHECKING:

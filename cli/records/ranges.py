@@ -14,10 +14,10 @@ from cli.terminal.output import note
 from partitions import client as own
 from partitions.client.offsets import EARLIEST, LATEST
 from partitions.tools.admin.connecting import run
+from partitions.tools.admin.open_transactions import await_stable_offsets
 from partitions.tools.admin.topic_partitions import TopicAndPartition, positions
 from partitions.tools.librdkafka import clients
 from partitions.tools.notices import waiting
-from partitions.tools.open_transactions import await_stable_offsets
 from partitions.tools.target import Target
 from partitions.tools.threads import started
 

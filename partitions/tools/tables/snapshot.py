@@ -10,6 +10,7 @@ from typing import Final
 from partitions.client import Client, TopicPartition
 from partitions.client.offsets import EARLIEST, LATEST
 from partitions.tools.admin.connecting import complete, run
+from partitions.tools.admin.open_transactions import await_stable_offsets
 from partitions.tools.admin.topic_partitions import (
     PartitionSelection,
     TopicAndPartition,
@@ -17,7 +18,6 @@ from partitions.tools.admin.topic_partitions import (
     positions,
 )
 from partitions.tools.errors import Denied, Failed
-from partitions.tools.open_transactions import await_stable_offsets
 from partitions.tools.tables.fetching import (
     NOTHING_UNUSED,
     DeletedRange,

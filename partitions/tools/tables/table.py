@@ -10,8 +10,8 @@ from typing import Any, Final, NoReturn
 import numpy as np
 import pyarrow as pa
 
+from partitions.tools.admin.open_transactions import cut_short_warning
 from partitions.tools.errors import Invalid
-from partitions.tools.open_transactions import cut_short_warning
 from partitions.tools.tables import json_fields
 from partitions.tools.tables.columns import Column, Misfit
 from partitions.tools.tables.fetching import DeletedRange, RecordColumns, Unused

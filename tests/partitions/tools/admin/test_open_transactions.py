@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.tools import open_transactions
-from partitions.tools.open_transactions import await_stable_offsets, cut_short_warning
+from partitions.tools.admin import open_transactions
+from partitions.tools.admin.open_transactions import await_stable_offsets, cut_short_warning
 
 
 def test_without_an_open_transaction_nothing_is_asked_again():
