@@ -98,6 +98,7 @@ class Client:
         self._brokers_forward = True
         """While this is True, requests for the controller are sent to any broker, which forwards
         them. It becomes False when a broker responds with NOT_CONTROLLER."""
+        self._choose_broker: Callable[[], Awaitable[Address]] | None = None
 
     @property
     def broker_timeout_ms(self) -> int:
@@ -112,6 +113,13 @@ class Client:
         brief = copy(self)
         brief.retry = self.retry._replace(timeout_s=min(limit_s, self.retry.timeout_s))
         return brief
+
+    def choosing_broker(self, choose: Callable[[], Awaitable[Address]]) -> Client:
+        """Return a client that shares this one's connections, and calls `choose` for the address of
+        each request that any broker can serve."""
+        choosing = copy(self)
+        choosing._choose_broker = choose
+        return choosing
 
     def close(self) -> None:
         """Close all connections. A later request opens a new one."""
@@ -220,7 +228,10 @@ class Client:
             self._exchange, request, version, timeout_s or self.timeout_s, wait_s, alone=alone
         )
         if addresses := self._any_brokers(to):
-            address, response = await self._with_any(addresses, exchange)
+            if self._choose_broker is None:
+                address, response = await self._with_any(addresses, exchange)
+            else:
+                address, response = await self._with_chosen(self._choose_broker, exchange)
         else:
             address = to if isinstance(to, Address) else (await self.look_up(to)).address
             try:
@@ -256,6 +267,22 @@ class Client:
                 if error.unknown:
                     break
         raise ClientError.of_all(causes)
+
+    async def _with_chosen(
+        self, choose: Callable[[], Awaitable[Address]], exchange: Callable[[Address], Awaitable[T]]
+    ) -> tuple[Address, T]:
+        """Call `exchange` with the chosen broker, and return its address with the result.
+
+        If it does not respond, a second one is chosen, because no time may be left for a retry.
+        """
+        address = await choose()
+        try:
+            return address, await exchange(address)
+        except ClientError as error:
+            if error.failure is FailureStage.ERROR_CODE or error.unknown:
+                raise
+        self.routes.rotate_past(address)
+        return await self._with_any([await choose()], exchange)
 
     def _any_brokers(self, to: Destination) -> Sequence[Address]:
         """If any broker can serve a request for `to`, return the addresses to try, in order. Return

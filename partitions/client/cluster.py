@@ -15,7 +15,12 @@ NEEDING_TOPIC: Final = "__needing"
 
 
 async def describe_quorum(
-    client: Client, to: Destination = ANY, topic: str = QUORUM_TOPIC, partition: int = 0
+    client: Client,
+    to: Destination = ANY,
+    topic: str = QUORUM_TOPIC,
+    partition: int = 0,
+    *,
+    timeout_s: float | None = None,
 ) -> wire.describe_quorum.DescribeQuorumResponse:
     """Return one broker's view of a Raft quorum, with error codes if the broker does not know it.
 
@@ -23,4 +28,5 @@ async def describe_quorum(
     """
     part = wire.describe_quorum.RequestPartitionData(partition_index=partition)
     wanted = wire.describe_quorum.RequestTopicData(topic_name=topic, partitions=[part])
-    return await client.send(to, wire.describe_quorum.DescribeQuorumRequest(topics=[wanted]))
+    request = wire.describe_quorum.DescribeQuorumRequest(topics=[wanted])
+    return await client.send(to, request, timeout_s=timeout_s)
