@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, patch
 
 import pytest
 
@@ -18,9 +18,17 @@ from partitions.client import (
 )
 from partitions.client.groups import progress, resets
 from partitions.client.groups.descriptions import GroupProtocol
-from partitions.copy.backup import cutting, holdings, layout, older_copies, pruning
+from partitions.copy.backup import (
+    cutting,
+    holdings,
+    layout,
+    older_copies,
+    planned_groups,
+    planned_points,
+    pruning,
+)
 from partitions.copy.backup.restore import RestoreOptions
-from partitions.copy.cluster import schemas
+from partitions.copy.cluster import describing, schemas
 from partitions.copy.findings import FindingKind
 from partitions.records import Record
 from partitions.testing.reading import visible
@@ -160,6 +168,28 @@ def test_a_point_that_leaves_a_topic_out_does_not_hide_its_successor():
     tell(story)
 
 
+def test_a_point_that_cannot_read_a_topic_does_not_hide_its_successor():
+    async def story(site):
+        await site.topic("t")
+        await site.backup()
+        await recreate(site)
+        await site.write("t", b"new")
+        time_ms = await moment(site)
+        with patch.object(describing, "_topic_settings", AsyncMock(return_value={})):
+            assert (await site.backup()).description.unreadable == ["t"]
+        (new,) = (await site.backup()).description.topics
+        differences = (await site.restore(time_ms=time_ms)).differences
+        assert any(f"`--topic {new.id}` restores its successor" in text for text in differences)
+
+    tell(story)
+
+
+def test_a_mutant_takes_an_unreadable_topic_for_unchanged(monkeypatch):
+    mutate(monkeypatch, planned_points.choose_points, ", *point.description.unreadable", "")
+    with pytest.raises(AssertionError):
+        test_a_point_that_cannot_read_a_topic_does_not_hide_its_successor()
+
+
 def test_a_setting_that_the_user_overrides_is_no_change():
     async def story(site):
         await site.topic("t")
@@ -192,6 +222,32 @@ def test_the_groups_of_a_topic_that_was_created_between_two_points_start_at_its_
         assert settings["share.auto.offset.reset"].value == "earliest"
 
     tell(story)
+
+
+def test_a_partition_that_a_point_could_not_read_does_not_count_as_empty():
+    """Its records may be older than the group, which then did not start at the beginning."""
+
+    async def story(site):
+        await site.topic("t")
+        await site.backup()
+        await site.write("t", b"a", b"b")
+        with patch.object(describing, "_spans", AsyncMock(return_value={})):
+            assert "no leader" in (await site.backup()).faults[0].text
+        time_ms = await moment(site)
+        await offsets.commit(site.old, "g", {T0: 2})
+        await site.backup()
+        restore = await site.restore(time_ms=time_ms)
+        assert await values(site.new, "t") == [b"a", b"b"]
+        assert await committed(site.new, "g") == {}
+        assert FindingKind.GROUP_STARTED in {each.kind for each in restore.reported}
+
+    tell(story)
+
+
+def test_a_mutant_takes_an_unread_partition_for_empty(monkeypatch):
+    mutate(monkeypatch, planned_groups._add_first_offsets, " and topic.name not in behind", "")
+    with pytest.raises(AssertionError):
+        test_a_partition_that_a_point_could_not_read_does_not_count_as_empty()
 
 
 def test_records_behind_an_open_transaction_are_named_until_the_backup_has_them():
