@@ -39,7 +39,7 @@ def mirror_once(old, new, code, log):
 
 
 @pytest.mark.guard
-def test_a_mirror_of_the_last_release_goes_on_and_a_group_continues_after_the_promotion(
+def test_a_mirror_of_release_0_3_goes_on_and_a_group_continues_after_the_promotion(
     common_cluster, common_quorate, cluster, quorate, tmp_path
 ):
     source = "--from", common_cluster.bootstrap
@@ -81,7 +81,7 @@ def test_a_mirror_of_the_last_release_goes_on_and_a_group_continues_after_the_pr
 
 
 @pytest.mark.guard
-def test_a_delay_topic_in_a_source_of_the_last_release_is_redelivered_on_request(tmp_path):
+def test_a_delay_topic_in_a_source_of_release_0_3_is_redelivered_on_request(tmp_path):
     old = Broker(tmp_path / "old", 8, released_code("857b1237", tmp_path / "release"))
     new = Broker(tmp_path / "new", 9)
     source = f"--from {old.address}"
