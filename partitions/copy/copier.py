@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from partitions.client import ClientError, Network
 from partitions.copy.model import (
+    DOUBT,
     UNREADABLE,
     ClusterDescription,
     CopyChunk,
@@ -154,6 +155,9 @@ def _not_yet(partition: SourcePartition, task: PartitionCopyTask) -> CopyFault:
 class Copier:
     """Copies from one source to one target in cycles. It is safe to cancel it at any time."""
 
+    needs_schemas = True
+    """Whether nothing else is copied while the schema registry's topic cannot be."""
+
     def __init__(
         self,
         source: CopySource,
@@ -170,11 +174,14 @@ class Copier:
         """The position up to which the target has each partition."""
         self.stopped: dict[str, CopyFault] = {}
         """Maps the id of each topic that is no longer copied to the fault that stopped it."""
+        self.stall_s = STALL_S
         self._source = source
         self._target = target
         self._network = network
         self._pace = CopyPace(network, bytes_per_second)
         self._read_bytes = min(READ_BYTES, bytes_per_second or READ_BYTES)
+        self._is_doubted = False
+        """Whether the current cycle's description is doubted."""
         self._faults: list[CopyFault] = []
         self._purges: list[CopyFault] = []
         self._later_spans: dict[SourcePartition, OffsetSpan] = {}
@@ -277,13 +284,18 @@ class Copier:
         """Return whether the cycle may end without the postponed partitions."""
         return True
 
+    async def _describe(self) -> ClusterDescription:
+        """Return the description of what the cycle is to copy."""
+        return await self._source.describe()
+
     async def _copy_records(self) -> tuple[ClusterDescription, bool]:
         """Describe the source, and copy its records. Returns the description, and whether the
         schemas could be copied, without which nothing else is."""
         began_s = self._network.now_s()
         # If a cycle fails after it has begun a new copy, the next one has to report why.
         self._faults = [fault for fault in self._faults if self._goes_on_after(fault)]
-        description = await self._source.describe()
+        description = await self._describe()
+        self._is_doubted = description.is_doubted
         ids = {topic.id for topic in description.topics}
         # Whether the target refuses a whole topic is asked again in every cycle.
         self.stopped = {
@@ -300,6 +312,9 @@ class Copier:
             if cause and cause.kind is not CopyFaultKind.PROMOTED and topic.id not in self.stopped:
                 self._report(topic, None, cause)
         unlisted = await self._report_unlisted(description)
+        if description.is_doubted:
+            self._faults.append(DOUBT)
+            self.progress.faults += 1
         if description.missing_groups is not None:
             self._faults.append(missing_groups_fault(description.missing_groups))
             self.progress.faults += 1
@@ -318,7 +333,7 @@ class Copier:
         await self._copy(
             {p: t for p, t in tasks.items() if t.topic.name == registry}, description, inf
         )
-        has_schemas = all(
+        has_schemas = not self.needs_schemas or all(
             self._goes_on_after(f) or f.kind is CopyFaultKind.DELETED
             for f in self._faults
             if f.topic == registry
@@ -375,7 +390,7 @@ class Copier:
             *description.left_out,
             *description.unreadable,
         }
-        unlisted = {*await self._target.held()} - listed
+        unlisted = set() if description.is_doubted else {*await self._target.held()} - listed
         causes = {}
         if not self._target.keeps_generations:
             text = "the source no longer has this topic; delete the copy, or --exclude it"
@@ -459,6 +474,8 @@ class Copier:
                 tasks[partition].reading = self.positions[partition] = found
 
     def _caught_up(self, partition: SourcePartition, description: ClusterDescription) -> None:
+        if description.is_doubted:  # The partition may have later tombstones elsewhere.
+            return
         position = self.positions[partition]
         self.positions[partition] = position._replace(
             since_ms=max(position.since_ms, description.taken_ms)
@@ -522,7 +539,7 @@ class Copier:
             await self._pace.pay(sum([len(chunk.batches) for chunk in chunks.values()]))
             if not is_idle:
                 moved_s = self._network.now_s()
-            elif self._network.now_s() < moved_s + STALL_S:
+            elif self._network.now_s() < moved_s + self.stall_s:
                 await self._network.sleep(PAUSE_S)
             else:
                 self._give_up({p: tasks.pop(p) for p in chosen if p in tasks})
@@ -637,7 +654,7 @@ class Copier:
 
         A *new generation* means that the partition is copied again from its start, at most ANEW_MAX
         times. `of_copy` means that damage may be in the backup itself, so that a new generation
-        cures it too.
+        cures it too. If the source is doubted, a copy that has begun waits for the next cycle.
         """
         task = tasks[topic_partition]
         if isinstance(read, CopyChunk):
@@ -652,6 +669,9 @@ class Copier:
                 )
                 return read
             read = cause
+        if self._is_doubted and not task.is_new:
+            self._report(tasks.pop(topic_partition).topic, topic_partition.partition, read)
+            return None
         if read.kind in (CopyFaultKind.OVERTAKEN, CopyFaultKind.PURGED):
             task.start, task.end = read.end, max(task.end, read.end)
         now_ms = self._network.wall_ms()
@@ -727,7 +747,7 @@ class Copier:
     def _give_up(self, tasks: dict[SourcePartition, PartitionCopyTask]) -> None:
         for topic_partition, task in tasks.items():
             start = task.reading.offset
-            text = f"{offsets_text(start, task.end)} could not be read within {STALL_S:g} s"
+            text = f"{offsets_text(start, task.end)} could not be read within {self.stall_s:g} s"
             cause = CopyFaultCause(CopyFaultKind.UNAVAILABLE, start, task.end, text)
             self._report(task.topic, topic_partition.partition, cause)
 
@@ -739,6 +759,10 @@ class Copier:
         *,
         is_copied_anew: bool = False,
     ) -> None:
+        if self._is_doubted and not is_copied_anew and cause.kind is not CopyFaultKind.UNAVAILABLE:
+            # The cause would stop the topic, and may advise deleting its last copy.
+            text = "it is not copied while the source may be out of date"
+            cause = CopyFaultCause(CopyFaultKind.UNAVAILABLE, cause.start, -1, text)
         fault = CopyFault(
             topic=topic.name, partition=partition, is_copied_anew=is_copied_anew, **cause._asdict()
         )

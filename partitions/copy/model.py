@@ -11,6 +11,7 @@ from typing import Final, NamedTuple, Protocol, TypeVar
 from msgspec import Struct, field
 
 from metadata.settings.delays import DELAY_TARGET
+from partitions.client.cluster import QUORUM_TOPIC
 from partitions.internal_topics import CONSUMER_OFFSETS
 
 T = TypeVar("T")
@@ -291,6 +292,10 @@ class ClusterDescription(Struct, frozen=True, kw_only=True):
     missing_groups: list[str] | None = None
     """The groups whose coordinators did not answer, as far as their names are known, or None if all
     coordinators did. A recovery point has `missing_groups_fault` instead."""
+    is_doubted: bool = False
+    """Whether the broker that gave this description is probably out of date (see
+    `cluster.current_broker`). A copy then only gains records and topics: nothing that it has is
+    replaced or removed, and the user gets no advice. A recovery point has `DOUBT` instead."""
     registry: str = SCHEMAS
     """The name of the topic in which the cluster's schema registry stores its schemas. The cluster
     need not have that topic."""
@@ -443,6 +448,18 @@ def missing_groups_fault(names: Collection[str]) -> CopyFault:
         text += f", including those of {', '.join(sorted(names))}"
     kind = CopyFaultKind.UNAVAILABLE
     return CopyFault(kind=kind, topic=CONSUMER_OFFSETS, partition=None, start=0, end=-1, text=text)
+
+
+DOUBT: Final = CopyFault(
+    kind=CopyFaultKind.UNAVAILABLE,
+    topic=QUORUM_TOPIC,
+    partition=None,
+    start=0,
+    end=-1,
+    text="the source's metadata may be out of date, because no controller confirms it, and too few "
+    "brokers or coordinators do; meanwhile, nothing that was copied earlier is replaced or removed",
+)
+"""The fault of a cycle whose description is doubted."""
 
 
 def pages(items: Iterable[T], size: int = 200) -> list[list[T]]:

@@ -11,15 +11,18 @@ from partitions.copy.backup import layout
 from partitions.copy.backup.decisions import Decisions
 from partitions.copy.backup.layout import Deleted, PartitionCopy, RecoveryPoint, Setback
 from partitions.copy.model import (
+    DOUBT,
     ClusterDescription,
     CopiedGroup,
     CopyFault,
     CopyFaultKind,
     CopyPosition,
+    DelayState,
     OffsetSpan,
     SourcePartition,
     SourceTopic,
 )
+from partitions.internal_topics import CONSUMER_OFFSETS
 
 
 def make_point(
@@ -63,7 +66,13 @@ def make_point(
     point = RecoveryPoint(
         version=layout.VERSION,
         description=replace(
-            description, topics=topics, groups=groups, users=[], unnamed=[], missing_groups=None
+            description,
+            topics=topics,
+            groups=groups,
+            users=[],
+            unnamed=[],
+            missing_groups=None,
+            is_doubted=False,
         ),
         copies=copies,
         faults=list(faults),
@@ -84,12 +93,55 @@ def make_point(
         names = {*back.values()}
         losses += [s for s in setbacks(last_point, key, point, oldest) if s.topic_id in back]
         lasting += [f for f in _faults_of_continued_copies(last_point, point) if f.topic in names]
+    if description.is_doubted:
+        # A restore of single topics only reports the faults of these topics and of the groups.
+        text = "the groups' offsets are those of an earlier recovery point"
+        lasting.append(replace(DOUBT, topic=CONSUMER_OFFSETS, text=text))
     return replace(
         point,
         deleted=[replace(each, is_kept=each.id in kept) for each in deleted],
         setbacks=losses,
         faults=[*faults, *lasting],
     )
+
+
+def with_earlier_state(doubted: ClusterDescription, before: RecoveryPoint) -> ClusterDescription:
+    """Return the description of the recovery point `before`, extended by the records and topics
+    that only the `doubted` source has.
+
+    The next point then has all of `before`, so a prune that keeps only that one loses nothing.
+    """
+    earlier = before.description
+    described = {topic.id: topic for topic in doubted.topics}
+    topics = [_with_later_ends(topic, described.get(topic.id)) for topic in earlier.topics]
+    names = {topic.name for topic in topics}
+    deleted = {each.id for each in before.deleted}
+    topics += [t for t in doubted.topics if t.name not in names and t.id not in deleted]
+    names |= {topic.name for topic in topics}
+    return replace(
+        earlier,
+        taken_ms=doubted.taken_ms,
+        topics=sorted(topics, key=lambda topic: topic.name),
+        omitted=list(dict.fromkeys([*earlier.omitted, str(DOUBT)])),
+        denied=list(dict.fromkeys([*earlier.denied, str(DOUBT)])),
+        left_out=sorted({*earlier.left_out, *doubted.left_out} - names),
+        unnamed=[each.name for each in before.deleted if each.is_kept],
+        unreadable=sorted({*earlier.unreadable, *doubted.unreadable} - names),
+        is_doubted=True,
+    )
+
+
+def _with_later_ends(saved: SourceTopic, doubted: SourceTopic | None) -> SourceTopic:
+    """Return a saved topic with the end offsets of a doubted source. A partition of which that has
+    less counts as unreadable, so that it stays as it was saved."""
+    spans: list[OffsetSpan | None] = []
+    for old, new in zip_longest(saved.partitions, doubted.partitions if doubted else []):
+        if old and new:
+            spans.append(OffsetSpan(old.start, new.end) if new.end >= old.end else None)
+        else:
+            spans.append(new)
+    delay_states: list[DelayState | None] = [None] * len(spans) if saved.delay_states else []
+    return replace(saved, partitions=spans, delay_states=delay_states)
 
 
 def _faults_of_continued_copies(before: RecoveryPoint, after: RecoveryPoint) -> list[CopyFault]:

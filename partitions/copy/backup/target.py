@@ -121,11 +121,10 @@ class BackupTarget:
         # The cycle's number keeps generations apart also if this clock is behind.
         anew = max(now_ms, highest + cycles.number)
         self._first_generation = self._first_generation or anew
-        lowest = (
-            dict.fromkeys(spans, self._first_generation)
-            if self.is_full
-            else await self._audit(spans)
-        )
+        if self.is_full:
+            lowest = dict.fromkeys(spans, self._first_generation)
+        else:
+            lowest = {} if description.is_doubted else await self._audit(spans)
 
         async def choose(
             partition: SourcePartition, span: OffsetSpan | None
@@ -292,6 +291,8 @@ class BackupTarget:
         is_kept = cycles.key >= cycles.decided.oldest_point
         before = cycles.point.files if cycles.point and is_kept else {}
         files = await self._files.write(cycles.number, description.users, store, before)
+        if description.is_doubted:  # Its users are the earlier ones, which are only in the file.
+            files = before | files
         base = cycles.key, cycles.point
         point = make_point(description, positions, faults, base, cycles.decided, self._other_bases)
         point = with_first_ends(point, self._first_ends)

@@ -11,13 +11,19 @@ from msgspec.structs import replace
 
 from partitions.client import Client, Network
 from partitions.copy.backup.cycles import Outdated
-from partitions.copy.backup.points import positions_of
+from partitions.copy.backup.points import positions_of, with_earlier_state
 from partitions.copy.backup.repository import ObjectAccessDenied
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.comparison import CopyComparison, compare
 from partitions.copy.copier import Copier, CopyCycle
-from partitions.copy.model import BackupDamaged, CopyUnavailable, OffsetSpan
+from partitions.copy.model import (
+    DOUBT,
+    BackupDamaged,
+    ClusterDescription,
+    CopyUnavailable,
+    OffsetSpan,
+)
 from raftlog.backoff import Backoff
 
 PAUSES_S: Final = 1.0, 30.0
@@ -101,6 +107,14 @@ class BackupWriter(Copier):
         if point := self.target.cycles.point:
             self._cluster.expect(point.description.groups)
         return await super()._cycle()
+
+    async def _describe(self) -> ClusterDescription:
+        description, before = await super()._describe(), self.target.cycles.point
+        if not description.is_doubted or before is None:
+            return description
+        if self.target.is_full:
+            raise CopyUnavailable(f"{DOUBT.text}, so --full has to wait; leave it out until then")
+        return with_earlier_state(description, before)
 
     def _may_finish(self) -> bool:
         """Return False while a partition that is copied anew has not reached the end of its former

@@ -2,6 +2,7 @@
 
 source, target  read and write the records
 describing      reads everything else: topics, settings, groups, ACLs, quotas and users
+current_broker  chooses the broker that is read, and doubts one that may be out of date
 creating        creates the copies of topics, many in each request
 settings        decides which settings a target gets
 state           writes settings, ACLs, quotas and users

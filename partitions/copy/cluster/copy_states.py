@@ -15,7 +15,8 @@ from typing import Final, NamedTuple
 
 from partitions.client import Client, imports
 from partitions.client.configs import ConfigOwnerType
-from partitions.copy.cluster.describing import Entries, described, latest_metadata
+from partitions.copy.cluster.current_broker import latest_metadata
+from partitions.copy.cluster.describing import Entries, described
 from partitions.copy.model import OVERTAKEN_ENDING, CopyFaultKind
 
 _REASON_CHARACTERS_MAX: Final = 800

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from hashlib import sha256
@@ -20,10 +20,7 @@ from partitions.client import (
     Address,
     Client,
     ClientError,
-    Destination,
-    NodeDestination,
     TopicPartition,
-    cluster,
     configs,
     delays,
     offsets,
@@ -35,8 +32,10 @@ from partitions.client.configs import ConfigOwnerType
 from partitions.client.groups import descriptions, progress
 from partitions.client.pipeline import IN_FLIGHT_MAX
 from partitions.copy.cluster import delay_topics
+from partitions.copy.cluster.current_broker import CurrentBroker, all_metadata, latest_metadata
 from partitions.copy.cluster.registry_topic import RegistryFinder
 from partitions.copy.model import (
+    DOUBT,
     JOURNAL,
     NOT_READ,
     AclBinding,
@@ -101,6 +100,7 @@ async def describe_cluster(
     wanted: Callable[[str], bool],
     *,
     with_users: bool,
+    broker: CurrentBroker | None = None,
     finder: RegistryFinder | None = None,
     known: Iterable[CopiedGroup] = (),
     saved: Iterable[CopiedGroup] = (),
@@ -111,17 +111,20 @@ async def describe_cluster(
     """Describe the cluster's current state, with the topics that `wanted` selects.
 
     A caller that describes repeatedly should reuse one `finder`, and pass the groups of the last
-    description as `known`. If that had missing groups, it need not wait for them again.
-    For `saved`, see `group_positions`.
+    description as `known`. If that had missing groups or was doubted, it need not wait again.
+    For `saved`, see `group_positions`. `broker` is chosen anew, and serves for further reads.
     `role` is the word for the cluster in the names of the steps in `phase`.
     """
     phase = phase or Phase()
     phase.begin(f"reading the {role}'s groups")
+    broker = broker or CurrentBroker(client)
+    broker.forget()
+    client = broker.client
     # The order matters: group offsets and delay states, then the partitions' end offsets, and the
     # end of the schemas last. Each then only refers to data that lies within the ends which are
     # read after it.
-    before, positions, denied, missing = await group_positions(
-        client, known, saved=saved, waits=waits_for_groups, phase=phase
+    before, positions, denied, missing, _ = await group_positions(
+        client, known, broker=broker, saved=saved, waits=waits_for_groups, phase=phase
     )
     phase.begin(f"reading the {role}'s topics")
     registry = await (finder or RegistryFinder(client)).name(before)
@@ -141,7 +144,7 @@ async def describe_cluster(
     watermarks = await _high_watermarks(client, _partitions_of(listed))
     spans = await _spans(client, listed)
     positions = await _with_later_lags(client, positions, watermarks)
-    after = await latest_metadata(client)
+    after = await all_metadata(client)
     schemas = _topics_of(after, lambda name: name == registry and is_chosen(name))
     spans |= await _spans(client, schemas)
     entries |= await _topic_settings(client, schemas)
@@ -164,7 +167,12 @@ async def describe_cluster(
     )
     phase.begin(f"reading the {role}'s settings, users, ACLs and quotas")
     found = await with_entries(client, found, with_users=with_users)
-    return await _with_doubts(client, found, wanted, sees_groups=bool(positions))
+    found = await _with_hidden(client, found, wanted, sees_groups=bool(positions))
+    # This comes last, because each read may have passed to another broker.
+    if broker.is_doubted:
+        omitted, denied = [*found.omitted, str(DOUBT)], [*found.denied, str(DOUBT)]
+        return replace(found, omitted=omitted, denied=denied, is_doubted=True)
+    return found
 
 
 async def with_entries(
@@ -201,7 +209,7 @@ async def with_entries(
     )
 
 
-async def _with_doubts(
+async def _with_hidden(
     client: Client, found: ClusterDescription, wanted: Callable[[str], bool], *, sees_groups: bool
 ) -> ClusterDescription:
     """Return the cluster description `found`, with warnings added if ACLs may have hidden topics or
@@ -235,30 +243,6 @@ async def _optional(work: Awaitable[T], denial: str, omitted: list[str]) -> T | 
 
 
 # --- topics
-
-
-async def latest_metadata(client: Client) -> wire.metadata.MetadataResponse:
-    """Fetch the metadata of all topics, from the controller if that is a broker, because other
-    brokers may not know the newest topics yet."""
-
-    async def controllers() -> list[int]:
-        with suppress(ClientError):
-            quorum = await cluster.describe_quorum(client)
-            return [p.leader_id for t in quorum.topics for p in t.partitions if not p.error_code]
-        return []
-
-    async def attempt() -> wire.metadata.MetadataResponse:
-        works: list[Coroutine[Any, Any, Collection[int]]] = [client.brokers(), controllers()]
-        brokers, leaders = results(await client.gather(dict(enumerate(works)))).values()
-        to: Destination = next((NodeDestination(n) for n in leaders if n in brokers), ANY)
-        request = wire.metadata.MetadataRequest(topics=None, allow_auto_topic_creation=False)
-        response = await client.send(to, request, version=range(4, 14))
-        if response.error_code:
-            raise ClientError.of(response.error_code)
-        client.routes.learn(response)
-        return response
-
-    return await client.retrying(attempt)
 
 
 async def hidden(client: Client, names: Iterable[str]) -> list[str]:
@@ -454,6 +438,8 @@ class GroupPositions(NamedTuple):
     """A message for each group whose offsets this user may not read, and one about `missing`."""
     missing: list[str] | None
     """See `ClusterDescription.missing_groups`."""
+    is_doubted: bool
+    """See `ClusterDescription.is_doubted`."""
 
     def complete(self) -> _Positions:
         """Return the positions, or raise a retriable ClientError if a coordinator's are missing."""
@@ -468,6 +454,7 @@ async def group_positions(
     known: Iterable[CopiedGroup] = (),
     stable_in: Sequence[TopicPartition] = (),
     *,
+    broker: CurrentBroker | None = None,
     saved: Iterable[CopiedGroup] = (),
     waits: bool = True,
     phase: Phase | None = None,
@@ -479,8 +466,10 @@ async def group_positions(
     groups while its coordinators start, and reports no error. So are the `saved` groups of an
     earlier process, but without a message if that is denied: a deleted group's ACLs often go too.
     """
+    broker = broker or CurrentBroker(client)
+    client = broker.client
     brief = client.retrying_briefly(BRIEF_RETRY_S)
-    before, listed, is_complete = await _listed_groups(client, client if waits else brief)
+    before, listed, is_complete = await _listed_groups(broker, client if waits else brief)
     seen = {group.name: group.is_share for group in known if group.offsets}
     seen |= {each.group: each.type == descriptions.GroupProtocol.SHARE for each in listed}
     kinds = {group.name: group.is_share for group in saved if group.offsets} | seen
@@ -509,9 +498,9 @@ async def group_positions(
                 raise own
         phase.advance(len(some))
     if is_complete:
-        return GroupPositions(before, found, sorted(denied), None)
+        return GroupPositions(before, found, sorted(denied), None, broker.is_doubted)
     denied.append(str(missing_groups_fault(missing)))
-    return GroupPositions(before, found, sorted(denied), sorted(missing))
+    return GroupPositions(before, found, sorted(denied), sorted(missing), broker.is_doubted)
 
 
 async def _positions_of_all(
@@ -570,31 +559,41 @@ async def _start_offsets(
 
 
 async def _listed_groups(
-    client: Client, retrying: Client
+    broker: CurrentBroker, retrying: Client
 ) -> tuple[wire.metadata.MetadataResponse, list[descriptions.ListedGroupSummary], bool]:
     """Return the cluster's metadata, the groups that are listed after it, and whether those are
-    all. The coordinators have the timeout of `retrying`.
+    all. The coordinators have the timeout of `retrying`, and a doubt has as long to end.
 
     A cluster that does not even tell its metadata is not waited for again.
     """
+    client = broker.client
     before: wire.metadata.MetadataResponse | None = None
+    listed: list[descriptions.ListedGroupSummary] | None = None
 
-    async def attempt() -> list[descriptions.ListedGroupSummary]:
-        nonlocal before
-        before = None
-        before = await latest_metadata(client)
-        return await _all_groups(client, before)
+    async def attempt() -> None:
+        nonlocal before, listed
+        if before is not None:
+            broker.forget()
+        before = listed = None
+        before = await all_metadata(client)
+        listed = await _all_groups(client, before)
+        if broker.is_doubted:
+            raise ClientError.of(ErrorCode.NOT_CONTROLLER, DOUBT.text)
 
     try:
-        listed = await retrying.retrying(attempt)
+        await retrying.retrying(attempt)
     except ClientError as error:
         if before is None or not error.retriable:
             raise
-        addresses = {each.node_id: Address(each.host, each.port) for each in before.brokers}
-        listed, _ = await descriptions.groups_of_brokers(client, addresses)
-        return before, listed, False
     assert before is not None
-    return before, listed, True
+    if listed is not None:
+        return before, listed, True
+    addresses = {each.node_id: Address(each.host, each.port) for each in before.brokers}
+    listed, failures = await descriptions.groups_of_brokers(client, addresses)
+    answering = addresses.keys() - failures.keys()
+    if not listed and not any(node in answering for node, _, _ in _coordinators(before)):
+        broker.lacks_coordinators = True
+    return before, listed, False
 
 
 async def _all_groups(
@@ -608,7 +607,7 @@ async def _all_groups(
     listed = await descriptions.list_all_groups(client, before)
     coordinators = _coordinators(before)
     live = {broker.node_id for broker in before.brokers}
-    is_settled = coordinators == _coordinators(await latest_metadata(client))
+    is_settled = coordinators == _coordinators(await all_metadata(client))
     if not is_settled or any(node not in live for node, _, _ in coordinators):
         raise ClientError.of(ErrorCode.COORDINATOR_NOT_AVAILABLE, "some groups have no coordinator")
     return listed

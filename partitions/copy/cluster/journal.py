@@ -32,7 +32,8 @@ from partitions.client import (
     topics,
 )
 from partitions.copy.batches import whole
-from partitions.copy.cluster.describing import hidden, latest_metadata
+from partitions.copy.cluster.current_broker import latest_metadata
+from partitions.copy.cluster.describing import hidden
 from partitions.copy.model import JOURNAL, CopyUnavailable, pages
 from partitions.copy.phases import for_each
 from partitions.errors import ErrorCode

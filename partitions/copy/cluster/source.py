@@ -27,11 +27,13 @@ from partitions.client import (
 )
 from partitions.client.pipeline import IN_FLIGHT_MAX
 from partitions.copy.batches import fetched_chunk, last_batch_of, whole
+from partitions.copy.cluster.current_broker import CurrentBroker
 from partitions.copy.cluster.describing import (
     HIDDEN_GROUPS,
     describe_cluster,
     group_positions,
     hidden,
+    with_entries,
 )
 from partitions.copy.cluster.registry_topic import RegistryFinder
 from partitions.copy.comparison import is_purge, overtaken_text, purge_text
@@ -43,6 +45,7 @@ from partitions.copy.model import (
     CopyFaultCause,
     CopyFaultKind,
     CopyPosition,
+    CopySubject,
     OffsetSpan,
     ReadBack,
     SourcePartition,
@@ -92,7 +95,8 @@ class ClusterSource:
         self._groups: dict[str, CopiedGroup] = {}
         self._saved_groups: Collection[CopiedGroup] = ()
         self._lacks_groups = False
-        self._finder = RegistryFinder(client)
+        self._broker = CurrentBroker(client)
+        self._finder = RegistryFinder(self._broker.client)
         self._sees_all_groups = False
         self._checked: dict[SourcePartition, tuple[ClientConnection, int, int]] = {}
         """Remembers for which partitions the source was verified to still have the copied records.
@@ -110,22 +114,32 @@ class ClusterSource:
             self._client,
             self._wanted,
             with_users=self._users,
+            broker=self._broker,
             finder=self._finder,
             known=self._groups.values(),
             saved=self._saved_groups,
             waits_for_groups=not self._lacks_groups,
             phase=self.phase,
         )
-        missing = set(found.missing_groups or ())
+        missing = set(self._groups if found.is_doubted else found.missing_groups or ())
         self._groups = {name: group for name, group in self._groups.items() if name in missing}
         self._groups |= {group.name: group for group in found.groups if group.offsets}
-        self._lacks_groups = found.missing_groups is not None
+        self._lacks_groups = found.missing_groups is not None or found.is_doubted
         self._sees_all_groups = HIDDEN_GROUPS not in found.omitted
         self._topics = {topic.id: topic for topic in found.topics}
         self._checked = {p: c for p, c in self._checked.items() if p.topic_id in self._topics}
         if isinstance(selection := self._wanted, TopicSelection):
             return replace(found, unnamed=[n for n in found.left_out if not selection.excludes(n)])
         return found
+
+    async def with_latest_entries(self, description: ClusterDescription) -> ClusterDescription:
+        """Return the last description, with the settings, ACLs, quotas and users read again. If the
+        source has become doubted meanwhile, its ACLs, quotas and users count as unseen."""
+        latest = await with_entries(self._broker.client, description, with_users=self._users)
+        if not self._broker.is_doubted:
+            return latest
+        unseen = [*description.unseen, CopySubject.ACL, CopySubject.QUOTA, CopySubject.USER]
+        return replace(description, acls=[], quotas=[], users=[], unseen=unseen)
 
     async def hidden(self, names: Collection[str]) -> list[str]:
         """Return the wanted topics among `names` that this user may not describe."""
@@ -213,9 +227,11 @@ class ClusterSource:
         if self._lacks_groups:
             return {partition: _undecided(cause) for partition, cause in overtaken.items()}
         stable_in = [self._partition(each) for each in overtaken]
-        groups, found = await group_positions(self._client, self._groups.values(), stable_in), {}
-        if groups.missing is not None:
+        known = self._groups.values()
+        groups = await group_positions(self._client, known, stable_in, broker=self._broker)
+        if groups.missing is not None or groups.is_doubted:
             return {partition: _undecided(cause) for partition, cause in overtaken.items()}
+        found = {}
         for topic_partition, (_, start, end, _) in overtaken.items():
             partition = self._partition(topic_partition)
             readers = {

@@ -33,6 +33,7 @@ from partitions.copy import refusals
 from partitions.copy.batches import read_chunk
 from partitions.copy.cluster import copy_states, creating, delay_topics, describing, settings
 from partitions.copy.cluster.copy_states import CopyState, RestoreScope
+from partitions.copy.cluster.current_broker import latest_metadata
 from partitions.copy.cluster.groups import GroupWriter, Offsets
 from partitions.copy.cluster.journal import MirrorJournal
 from partitions.copy.cluster.security import refusal
@@ -169,7 +170,7 @@ class ClusterTarget:
         topics and `__mirror_journal`, in which mirrors record their writes."""
 
         async def attempt() -> dict[str, tuple[describing.Listed, describing.Entries]]:
-            metadata = await describing.latest_metadata(self._client)
+            metadata = await latest_metadata(self._client)
             listed = {
                 t.name: t
                 for t in metadata.topics
@@ -209,7 +210,8 @@ class ClusterTarget:
         self.phase.begin("reading the target's topics")
         await imports.require(self._client)
         present = await self.existing()
-        await self._write_cluster_settings(source, present)
+        if not source.is_doubted:
+            await self._write_cluster_settings(source, present)
         defaults, brokers = await self.defaults()
         absent = [topic for topic in source.topics if topic.name not in present]
         causes = await self.create(source, absent, defaults, brokers)
@@ -224,7 +226,9 @@ class ClusterTarget:
             listed, entries = present[topic.name]
             cause = self.obstacle(source, topic, entries) or await self._grow(topic, listed)
             if cause is None:
-                await self._adopt(topic, listed, entries, defaults, positions)
+                self._adopt(topic, listed, positions)
+                if not source.is_doubted:
+                    await self._follow_settings(topic, entries, defaults)
             return cause
 
         others = [topic for topic in source.topics if topic.id not in refused]
@@ -371,21 +375,24 @@ class ClusterTarget:
         """Do nothing. This hook runs just before these copies are created, and a mirror overrides
         it to record that it wrote their settings."""
 
-    async def _adopt(
+    def _adopt(
         self,
         topic: SourceTopic,
         listed: describing.Listed,
-        entries: describing.Entries,
-        defaults: Mapping[str, str],
         positions: dict[SourcePartition, CopyPosition],
     ) -> None:
-        """Update an existing topic in the target cluster, so that it has the settings that the
-        source's `topic` has now."""
+        """Take the target's topic `listed` as the copy of `topic`."""
         if self._ids.get(topic.id) != listed.topic_id:  # a copy that was deleted begins again
             self._ids[topic.id] = listed.topic_id
             for partition, _ in topic.spans():
                 positions.pop(partition, None)
                 self._delay_states.pop(partition, None)
+
+    async def _follow_settings(
+        self, topic: SourceTopic, entries: describing.Entries, defaults: Mapping[str, str]
+    ) -> None:
+        """Update an existing topic in the target cluster, so that it has the settings that the
+        source's `topic` has now."""
         wanted = self.settings_of(topic, defaults)
         own = describing.values_of(entries, ConfigSource.DYNAMIC_TOPIC)
         changes = {

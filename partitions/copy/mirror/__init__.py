@@ -13,6 +13,7 @@ only changes what it wrote itself, and nothing that affects a promoted topic.
     status          compares both clusters
     tails           reads the last records of partitions, to compare them
     promotion       ends the mirror of some topics; `opening` is its last step
+    last_copy       copies what can be read before a forced promotion
     expiry          finds the topics whose retention a promotion has to lift
     promoted        finds the topics that are already promoted
 """

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
 from itertools import compress
 from typing import Final
 
 from msgspec import json
+from msgspec.structs import replace
 
 from partitions.client import Client, ClientError, TopicPartition, configs, imports, offsets
 from partitions.client.configs import ConfigOwnerType
 from partitions.copy.cluster import copy_states, describing
 from partitions.copy.cluster.copy_states import CopyState
 from partitions.copy.cluster.creating import TopicToCreate
+from partitions.copy.cluster.current_broker import latest_metadata
 from partitions.copy.cluster.journal import (
     COPIES,
     CURRENT,
@@ -76,6 +78,7 @@ class MirrorTarget(ClusterTarget):
         client: Client,
         *,
         source: Client,
+        with_latest_entries: Callable[[ClusterDescription], Awaitable[ClusterDescription]],
         replication_factor: int | None,
         acting: Collection[str],
         wanted: Callable[[str], bool],
@@ -99,6 +102,7 @@ class MirrorTarget(ClusterTarget):
         self._settings = TopicSettings(self.journal)
         self._doubts = Doubts(self.journal)
         self._source = source
+        self._with_latest_entries = with_latest_entries
         self._held: set[str] = set()
         self._is_copy: dict[tuple[str, bytes], bool] = {}
         """Caches whether a topic that is open to producers in the target cluster was formerly
@@ -147,9 +151,7 @@ class MirrorTarget(ClusterTarget):
         """
         self.phase.begin("reading the target's topics and journal")
         await imports.require(self._client)
-        present = {
-            t.name: t for t in (await describing.latest_metadata(self._client)).topics if t.name
-        }
+        present = {t.name: t for t in (await latest_metadata(self._client)).topics if t.name}
         filled = await imports.sources(
             self._client, [n for n in present if n not in INTERNAL_TOPICS and n != JOURNAL]
         )
@@ -159,7 +161,8 @@ class MirrorTarget(ClusterTarget):
             for n, copy_state in copies.items()
             if copy_state and copy_state.cluster_id == source.cluster_id
         }
-        if await self._has_ended(source, present.keys() - filled.keys(), own):
+        open_names = present.keys() - filled.keys()
+        if not source.is_doubted and await self._has_ended(source, open_names, own):
             raise NothingToMirror(
                 "there is nothing to mirror: the target cluster has all these topics "
                 "already, and they are open for producers"
@@ -171,16 +174,18 @@ class MirrorTarget(ClusterTarget):
             topic
             for topic in source.topics
             if (copy_state := own.get(topic.name)) and copy_state.topic_id == topic.id
-            if copy_state.stopped_by is CopyFaultKind.OVERTAKEN
+            if copy_state.stopped_by is CopyFaultKind.OVERTAKEN and not source.is_doubted
         ]
         await for_each(self._client, overtaken, partial(self._go_on_if_purged, source))
         self.state.refusals.clear()
-        refused = await super().begin(source, positions)
+        deleted = self._deleted_copies(source, present) if source.is_doubted else {}
+        wanted = [topic for topic in source.topics if topic.id not in deleted]
+        refused = deleted | await super().begin(replace(source, topics=wanted), positions)
         await self.journal.record(COPIES, {id: [self._ids[id].hex()] for id in self._topics})
         await self._record_first_ends(positions)
         self._held |= {topic.name for topic in self._topics.values()}
         # An open registry gives out its own ids, so no records may follow it.
-        open_names = present.keys() - filled.keys() - {source.registry}
+        open_names -= {source.registry}
         in_the_way = [t for t in source.topics if t.name in open_names and t.id in refused]
         verdicts = await for_each(
             self._client, in_the_way, lambda topic: self._is_promoted(topic, present[topic.name])
@@ -192,6 +197,18 @@ class MirrorTarget(ClusterTarget):
             opened[present[topic.name].topic_id.hex()] = [topic.name]
         await self.journal.record(OPENED, opened)
         return refused
+
+    def _deleted_copies(
+        self, source: ClusterDescription, present: Collection[str]
+    ) -> dict[str, CopyFaultCause]:
+        """Return a cause for each topic whose copy was deleted here, by id. A doubted source must
+        not bring these back, because the cluster may have deleted them too."""
+        text = "its copy was deleted, and is not made again while the source may be out of date"
+        return {
+            topic.id: CopyFaultCause(CopyFaultKind.UNAVAILABLE, 0, -1, text)
+            for topic in source.topics
+            if topic.name not in present and topic.id in self.journal.section(COPIES)
+        }
 
     async def _has_ended(
         self, source: ClusterDescription, open_names: Collection[str], copies: Collection[str]
@@ -424,14 +441,16 @@ class MirrorTarget(ClusterTarget):
         target cluster.
 
         If a topic was promoted (opened to producers) during the round, the target's group offsets
-        in it are left unchanged.
+        in it are left unchanged. A doubted source changes nothing.
         """
+        if source.is_doubted:
+            return
         filled = await imports.sources(self._client, [t.name for t in self._topics.values()])
         self._topics = {id: each for id, each in self._topics.items() if each.name in filled}
         if self._topics or not source.topics:
             await self.journal.catch_up()
             if self._client.network.wall_ms() - source.taken_ms > STALE_MS:
-                source = await describing.with_entries(self._source, source, with_users=True)
+                source = await self._with_latest_entries(source)
             await super().finish(source, positions, faults)
             await self._groups.remove_deleted(source, self._topics)
             await self._record_times(positions)
@@ -465,16 +484,20 @@ class Mirror(Copier):
         """Mirror the topics whose names `wanted` accepts. Settings with side effects, such as the
         URL of an object store, are only copied if `acting` names them."""
         phase = phase or Phase()
+        cluster = ClusterSource(
+            source, wanted=wanted, users=True, reads_back_cheaply=True, phase=phase
+        )
         self.target = MirrorTarget(
             target,
             source=source,
+            with_latest_entries=cluster.with_latest_entries,
             replication_factor=replication_factor,
             acting=acting,
             wanted=wanted,
             phase=phase,
         )
         super().__init__(
-            ClusterSource(source, wanted=wanted, users=True, reads_back_cheaply=True, phase=phase),
+            cluster,
             self.target,
             network=target.network,
             bytes_per_second=bytes_per_second,
@@ -492,6 +515,8 @@ class Mirror(Copier):
         tombstones, compare the copy's keys with the source's. That must happen before the groups'
         offsets in these partitions are written."""
         await super()._copy(tasks, description, until_s)
+        if description.is_doubted:
+            return
         faulty = {fault.topic for fault in self._faults}
         for topic, partition, cause in await self.target.compare_keys(self.positions, faulty):
             self._report(topic, partition, cause)
@@ -529,8 +554,9 @@ class Mirror(Copier):
 
         stopped = [id for id, fault in self.stopped.items() if fault.partition is not None]
         await for_each(self._clients[1], stopped, stop)
-        self.progress.refused_changes = len(self.target.state.refusals)
-        await self.target.state.record_refusals()
+        if not done.description.is_doubted:  # Otherwise the refused changes were not tried again.
+            self.progress.refused_changes = len(self.target.state.refusals)
+            await self.target.state.record_refusals()
         ids, journal = (
             {topic.name: topic.id for topic in done.description.topics},
             self.target.journal,

@@ -120,7 +120,9 @@ class GroupFollower(GroupWriter):
             own = _own_offset(recorded, here, each.offset)
             offset = each.offset
             if here and here.offset > offset:
-                offset = min(here.offset, max(own, latest.get(partition, here).offset))
+                # The coordinator that has answered may be more out of date than the description.
+                confirmed = max(offset, latest.get(partition, here).offset)
+                offset = min(here.offset, max(own, confirmed))
             if own > each.offset:
                 self._state.differs(
                     f"group {group.name} has committed in this cluster, and is not set back"

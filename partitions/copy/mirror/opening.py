@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from partitions.client import Client, ClientError, TopicPartition, configs, delays, offsets, results
 from partitions.copy.cluster import copy_states, delay_topics, describing
 from partitions.copy.cluster.copy_states import CopyState
+from partitions.copy.cluster.current_broker import latest_metadata
 from partitions.copy.cluster.journal import DELAY_TOPICS, OPENED, PROMOTED, STATELESS, MirrorJournal
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.mirror import groups
@@ -191,7 +192,7 @@ class Opening:
         It also reads from the journal which delay topics have a copied delivery state, and warns
         about partitions that may have missed tombstones.
         """
-        listed = (await describing.latest_metadata(self._target)).topics
+        listed = (await latest_metadata(self._target)).topics
         ids = {topic.name: topic.topic_id.hex() for topic in listed}
         for cluster_id in sorted({copy_state.cluster_id for copy_state in copies.values()}):
             journal = MirrorJournal(self._target)

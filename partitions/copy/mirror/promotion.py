@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -13,9 +13,15 @@ from partitions.client.groups import descriptions
 from partitions.copy.batches import read_chunk
 from partitions.copy.cluster import copy_states, delay_topics
 from partitions.copy.cluster.copy_states import CopyState
-from partitions.copy.cluster.describing import describe_cluster, group_positions
+from partitions.copy.cluster.describing import (
+    BRIEF_RETRY_S,
+    describe_cluster,
+    group_positions,
+    id_of,
+)
 from partitions.copy.continuity import diverged, have_same_end
 from partitions.copy.mirror.following import Mirror
+from partitions.copy.mirror.last_copy import LastCopy, unread, without_silent_brokers
 from partitions.copy.mirror.opening import Opening, delay_topic_obstacles, split_delay_topics
 from partitions.copy.mirror.status import (
     MirroredPartition,
@@ -26,14 +32,16 @@ from partitions.copy.mirror.status import (
 )
 from partitions.copy.model import (
     DELIVERY_COUNTS,
+    DOUBT,
     BackupMissing,
     ClusterDescription,
     CopyError,
+    CopyUnavailable,
     SourceTopic,
     missing_groups_fault,
 )
 from partitions.copy.phases import Phase, for_each
-from partitions.errors import KafkaError
+from partitions.errors import ErrorCode, KafkaError
 
 QUIET_S: Final = 2.0
 """Producers count as having stopped writing to the source cluster once none of its end offsets has
@@ -90,6 +98,8 @@ class Promotion:
         self._phase = Phase()
         self._mirror: Mirror | None = None
         self._waits_for = ""
+        self._unread: list[str] = []
+        """What a forced promotion could not copy, although it tried."""
 
     def sentence(self) -> str | None:
         """Return a text for the user about the present step, after the first obstacle that the
@@ -103,9 +113,15 @@ class Promotion:
         """Wait up to `wait_s` until the copy equals the source, and then open the topics to
         producers.
 
-        With `force`, they are opened after one attempt, whatever it finds. A `dry_run` only
-        compares. Raises ClientError and CopyError.
+        With `force`, what can be read is copied, and they are opened whatever one comparison finds.
+        A `dry_run` only compares. Raises ClientError and CopyError.
         """
+        if not force or self._source is None:
+            return await self._run(wait_s, force=force, dry_run=dry_run)
+        with closing(without_silent_brokers(self._source)) as self._source:
+            return await self._run(0, force=force, dry_run=dry_run)
+
+    async def _run(self, wait_s: float, *, force: bool, dry_run: bool) -> PromotionOutcome:
         self._phase.begin("reading the target's topics")
         mirrored = await copy_states.mirrored(self._target)
         names = set(filter(self._wanted, mirrored))
@@ -120,7 +136,12 @@ class Promotion:
         ):
             raise BackupMissing(f"{texts[0]}, so nothing is promoted")
         try:
-            outcome = await self._wait(mirrored, 0 if force or dry_run else wait_s, dry_run)
+            if self._source is None:
+                raise CopyError("the source cluster is unknown: its address is not given")
+            if force and not dry_run:
+                outcome = await self._copy_the_rest(self._source, mirrored)
+            else:
+                outcome = await self._wait(self._source, mirrored, wait_s, dry_run)
         except (ClientError, CopyError) as error:
             if not force:
                 raise
@@ -138,13 +159,33 @@ class Promotion:
             notices=(*outcome.notices, *opening.notices),
         )
 
-    async def _wait(
-        self, mirrored: Mapping[str, CopyState], wait_s: float, dry_run: bool
+    async def _copy_the_rest(
+        self, source: Client, mirrored: Mapping[str, CopyState]
     ) -> PromotionOutcome:
-        source = self._source
-        if source is None:
-            raise CopyError("the source cluster is unknown: its address is not given")
-        give_up_s = self._network.now_s() + wait_s
+        """Copy what can be read, and compare the clusters once."""
+        self._phase.begin("reading the source's topics")
+        began_s = self._network.now_s()
+        metadata = await source.metadata()
+        cluster_id = metadata.cluster_id or "unknown"
+        names = {n for n in filter(self._wanted, mirrored) if mirrored[n].cluster_id == cluster_id}
+        ids = {id_of(topic) for topic in metadata.topics}
+        if not any(mirrored[name].topic_id in ids for name in names):
+            # It may be a new cluster at the source's address, whose ACLs must not be copied.
+            return await self._wait(source, mirrored, 0, dry_run=False)
+        self._mirror = mirror = LastCopy(source, self._target, names.__contains__, self._phase)
+        done = await mirror.run(began_s)
+        self._unread = [str(fault) for fault in unread(done) if fault != DOUBT]
+        if done.description.is_doubted:
+            raise CopyUnavailable(DOUBT.text)
+        if self._unread:  # It has had its timeout.
+            self._source = source = source.retrying_briefly(BRIEF_RETRY_S)
+        outcome = await self._compare(source, mirror, done.description, mirrored, names)
+        return outcome._replace(obstacles=list(dict.fromkeys(self._unread + outcome.obstacles)))
+
+    async def _wait(
+        self, source: Client, mirrored: Mapping[str, CopyState], wait_s: float, dry_run: bool
+    ) -> PromotionOutcome:
+        give_up_s = self._network.now_s() + (0 if dry_run else wait_s)
         await self._wait_for_coordinators(source, give_up_s)
         before = await describe_cluster(source, self._wanted, with_users=False, phase=self._phase)
         names = {
@@ -158,33 +199,49 @@ class Promotion:
             mirror.target.differences.clear()
             if names and not dry_run:
                 await mirror.cycle()
-            self._phase.begin("watching for writes to the source")
-            await self._network.sleep(QUIET_S)
-            now = await status(self._target, source, self._wanted, self._phase)
-            assert now.description is not None
-            self._description = now.description
-            obstacles = await self._obstacles(source, before, now) or mirror.target.doubts()
-            notices = [
-                *now.comparison.notices,
-                *mirror.target.differences,
-                *_of_queues(now),
-                *_of_dead_letters(now, names, mirrored.keys() - names),
-                *_of_delay_topics(now),
-            ]
-            outcome = PromotionOutcome(
-                now.partitions,
-                obstacles,
-                notices=tuple(dict.fromkeys(notices)),
-                compared=now.comparison.counts(),
-                is_split=bool(obstacles) and await self._is_split(now),
-            )
+            outcome = await self._compare(source, mirror, before, mirrored, names)
             is_lasting = outcome.is_stopped or outcome.is_split
-            if not obstacles or is_lasting or self._network.now_s() >= give_up_s:
+            if not outcome.obstacles or is_lasting or self._network.now_s() >= give_up_s:
                 return outcome
-            before, self._waits_for = now.description, obstacles[0]
+            assert self._description is not None
+            before, self._waits_for = self._description, outcome.obstacles[0]
+
+    async def _compare(
+        self,
+        source: Client,
+        mirror: Mirror,
+        before: ClusterDescription,
+        mirrored: Collection[str],
+        names: Collection[str],
+    ) -> PromotionOutcome:
+        """Compare the clusters after a pause, which shows whether the source has changed since
+        `before`. Of the `mirrored` topics, `names` are to be opened."""
+        self._phase.begin("watching for writes to the source")
+        await self._network.sleep(QUIET_S)
+        now = await status(self._target, source, self._wanted, self._phase)
+        assert now.description is not None
+        if now.description.is_doubted:
+            raise CopyUnavailable(DOUBT.text)
+        self._description = now.description
+        obstacles = await self._obstacles(source, before, now) or mirror.target.doubts()
+        notices = [
+            *now.comparison.notices,
+            *mirror.target.differences,
+            *_of_queues(now),
+            *_of_dead_letters(now, names, {*mirrored} - {*names}),
+            *_of_delay_topics(now),
+        ]
+        return PromotionOutcome(
+            now.partitions,
+            obstacles,
+            notices=tuple(dict.fromkeys(notices)),
+            compared=now.comparison.counts(),
+            is_split=bool(obstacles) and await self._is_split(now),
+        )
 
     async def _wait_for_coordinators(self, source: Client, give_up_s: float) -> None:
-        """Raise ClientError unless all coordinators of the source answer before `give_up_s`.
+        """Raise an error unless all coordinators of the source answer before `give_up_s`, and it is
+        not doubted.
 
         A source that lacks one has often lost its majority. Each step of a copy and a comparison
         would then take a whole timeout, while the clients are stopped.
@@ -192,12 +249,14 @@ class Promotion:
         while True:
             self._phase.begin("reading the source's groups")
             groups = await group_positions(source, phase=self._phase)
-            if groups.missing is None or self._network.now_s() >= give_up_s:
-                break
-            self._waits_for = missing_groups_fault(groups.missing).text
+            if groups.missing is None and not groups.is_doubted:
+                self._waits_for = ""
+                return
+            fault = DOUBT if groups.is_doubted else missing_groups_fault(groups.missing or ())
+            if self._network.now_s() >= give_up_s:
+                raise ClientError.of(ErrorCode.COORDINATOR_NOT_AVAILABLE, fault.text)
+            self._waits_for = fault.text
             await self._network.sleep(QUIET_S)
-        groups.complete()
-        self._waits_for = ""
 
     async def _is_split(self, now: MirrorStatus) -> bool:
         """Return whether the user has selected a delay topic for promotion without the topic that
@@ -225,7 +284,7 @@ class Promotion:
         ]
         repeats = "groups continue at their last mirrored offsets, and may read records again"
         unmatched = await unmatched_patterns(self._target, None, self._wanted)
-        return PromotionOutcome(found, [why, *unmatched, *lost, repeats])
+        return PromotionOutcome(found, [why, *unmatched, *lost, *self._unread, repeats])
 
     # --- comparing
 

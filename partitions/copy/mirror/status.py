@@ -38,6 +38,7 @@ from partitions.copy.mirror import groups, promoted
 from partitions.copy.mirror.tombstones import Doubts
 from partitions.copy.mirror.topic_settings import TopicSettings
 from partitions.copy.model import (
+    DOUBT,
     ClusterDescription,
     CopyFaultKind,
     CopySubject,
@@ -57,7 +58,7 @@ class MirrorState(StrEnum):
     BEHIND = "behind"
     STOPPED = "stopped"
     UNKNOWN = "unknown"
-    """The source was not queried, or a partition leader did not respond."""
+    """The source was not queried or is doubted, or a partition leader did not respond."""
 
 
 class MirroredPartition(NamedTuple):
@@ -172,11 +173,14 @@ class _Audit:
     async def run(self, phase: Phase) -> tuple[ClusterDescription, list[ComparisonFinding]]:
         """Compare a mirror's source and target clusters. Return a description of the source,
         without the topics that are already promoted (opened to producers), and the result for each
-        compared item."""
+        compared item. Nothing is compared with a doubted source."""
         here = await describe_cluster(
             self._target, TopicSelection(), with_users=True, phase=phase, role="target"
         )
         there = await describe_cluster(self._source, self._wanted, with_users=True, phase=phase)
+        if there.is_doubted:
+            doubt = ComparisonFinding(None, CopyVerdict.DIFFERENT, str(DOUBT))
+            return _with_topics(there, []), [doubt]
         phase.begin(f"comparing {len(there.topics):,} topics and {len(there.groups):,} groups")
         await self._journal.load(there.cluster_id)
         there = self._as_asked_for(there)

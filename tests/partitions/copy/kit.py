@@ -9,7 +9,8 @@ from copy import deepcopy
 from functools import partial
 from random import Random
 
-from partitions.client import configs, topics
+from partitions import wire
+from partitions.client import CONTROLLER, configs, topics
 from partitions.client.groups import progress
 from partitions.copy.backup import layout
 from partitions.copy.backup.encryption import Passphrase
@@ -120,6 +121,14 @@ class Site:
 
     async def topic(self, name, partitions=1, settings=None, client=None):
         await topics.create(client or self.old, name, partitions, self.nodes, settings)
+
+    async def topic_on(self, name, *nodes):
+        """One partition on these brokers, with the record `a`."""
+        schema = wire.create_topics
+        topic = schema.CreatableTopic(name=name, num_partitions=-1, replication_factor=-1)
+        topic.assignments = [schema.CreatableReplicaAssignment(partition_index=0, broker_ids=nodes)]
+        await self.old.request(CONTROLLER, schema.CreateTopicsRequest(topics=[topic]))
+        await self.write(name, b"a")
 
     async def write(self, name, *values, partition=0, client=None, at_ms=None, **options):
         """One batch. A value may be a whole record."""

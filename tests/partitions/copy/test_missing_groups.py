@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import contextmanager
 from functools import partial
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -19,6 +20,7 @@ from partitions.copy.findings import FindingKind
 from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.model import CopyFaultKind, missing_groups_fault
 from partitions.copy.phases import for_each
+from partitions.errors import ErrorCode
 from partitions.internal_topics import CONSUMER_OFFSETS
 from tests.partitions.copy.kit import SECOND_US, committed, mutate, pause, values
 from tests.partitions.copy.pair import PLACE, Pair, everything
@@ -120,9 +122,27 @@ def test_a_mirror_goes_on_and_is_only_promoted_by_force():
         with pytest.raises(ClientError, match="a coordinator has failed"):
             pair.promote()
         assert not pair.is_open()
+        pair.run(pair.write("t", b"f"))
+        pair.run(offsets.commit(pair.old, "b", {PLACE: 5}))
         began_ms = pair.now_ms()
-        assert UNNAMED.text in pair.promote(force=True).obstacles[0] and pair.is_open()
-        assert pair.now_ms() - began_ms < 9000, "simulated time: it waits for one timeout of 6 s"
+        assert pair.promote(force=True).obstacles == [str(UNNAMED)] and pair.is_open()
+        assert pair.now_ms() - began_ms < 11_000, "simulated time: one timeout of 6 s, and QUIET_S"
+        assert pair.run(values(pair.new, "t"))[-1] == b"f"
+        assert pair.run(committed(pair.new, "b")) == {PLACE: 5}
+
+
+@pytest.mark.parametrize("others", ["", "b"])
+def test_a_source_without_a_controller_to_ask_is_doubted_if_no_coordinator_answers(
+    others, monkeypatch
+):
+    pair = two_coordinators()
+    for group in others:
+        pair.run(offsets.commit(pair.old, group, {PLACE: 1}))
+    lacking = ClientError.of(ErrorCode.UNSUPPORTED_VERSION)
+    monkeypatch.setattr("partitions.client.cluster.describe_quorum", AsyncMock(side_effect=lacking))
+    assert pair.run(pair.backup()).faults == []
+    with failing(pair, pair.source):
+        assert pair.run(pair.backup()).description.is_doubted == (not others)
 
 
 def test_a_promotion_waits_for_a_coordinator():

@@ -108,6 +108,7 @@ NOT_COMPARED = {
         "omitted": "those of the restored point are reported, and the other's cost nothing",
         "denied": "it is a part of `omitted`",
         "missing_groups": "a message about them is a part of `denied`",
+        "is_doubted": "a message about it is a part of `denied`",
         "unseen": "it says what cannot be compared",
     },
     SourceTopic: {
