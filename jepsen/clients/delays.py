@@ -201,9 +201,9 @@ class DelayClient:
         part = await records.fetch(self._client, partition, offset, wait_ms=WAIT_MS)
         found = [
             [record.offset, _number(record), record.timestamp, _is_intact(record)]
-            for _, batch in split_batches(bytes(part.records or b""))
+            for header, batch in split_batches(bytes(part.records or b""))
             for record in iter_records(batch)
-            if record.offset >= offset
+            if record.offset >= offset and not header.control
         ]
         if not found and offset < part.high_watermark:
             raise Failed(f"no records at offset {offset}")

@@ -199,7 +199,8 @@ class _Leader:
         """Fetch records from `offset` on, waiting briefly for some. Also return the next offset."""
         part = await records.fetch(self._client, self._partition, offset, wait_ms=WAIT_MS)
         batches = split_batches(part.records or b"")
-        found = [each for _, batch in batches for each in iter_records(batch)]
+        data = [batch for header, batch in batches if not header.control]
+        found = [each for batch in data for each in iter_records(batch)]
         end = batches[-1][0].next_offset if batches else offset
         return [each for each in found if each.offset >= offset], end
 

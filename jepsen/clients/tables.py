@@ -103,6 +103,7 @@ class TableClient:
                         None if record.value is None else number_in(record.value),
                     ]
                     for record in iter_records(batch)
+                    if not header.control
                 ]
                 offset = header.next_offset
         return found
