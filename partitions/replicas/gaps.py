@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from partitions.records import HEADER_BYTES, parse_header, split_batches
+from partitions.records import parse_header, split_batches
 from partitions.storage import PartitionLog
+from partitions.storage.empty_batches import is_one_empty_batch
 from raftlog.thresholds import threshold
 from raftlog.types import Buffer
 
@@ -40,19 +41,20 @@ class GapReader:
         """
         start, reached = self._known_gap(offset)
         size = max_bytes if reached == offset else max(max_bytes, PASSING_BYTES)
-        may_go_on = True
+        is_first_read = True
         while True:
             at = max(offset, min(reached, end - 1))
             found = self._log.read_batches(at, size, end, at_least_one=at_least_one, condenses=True)
-            if len(found) != HEADER_BYTES:
+            if not is_one_empty_batch(found):
                 break
             reached = parse_header(found).next_offset
             self._remember(start, reached)
             if reached >= end:
                 break
-            if not may_go_on:
+            if not is_first_read:
+                # This raises WouldBlock. The caller's next attempt continues at `reached`.
                 self._log.files.pause()
-            may_go_on = False
+            is_first_read = False
         return found if size == max_bytes else _limited(found, max_bytes, at_least_one)
 
     def _known_gap(self, offset: int) -> tuple[int, int]:

@@ -25,7 +25,6 @@ from metadata.settings.kinds import (
 )
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import (
-    HEADER_BYTES,
     BatchHeader,
     ControlType,
     EndTxnMarker,
@@ -57,6 +56,7 @@ from partitions.replicas.watchers import ReplicaWatchers
 from partitions.storage import AbortedTransaction, Duplicate, PartitionLog, TransactionEnd
 from partitions.storage.compaction.adoption import Compactable
 from partitions.storage.compaction.job import CompactedSegment, CompactionJob
+from partitions.storage.empty_batches import is_one_empty_batch
 from partitions.storage.histories import LogHistory, histories_of, last_rewind
 from partitions.storage.log.saved_states import StatesScan
 from partitions.storage.log.uploads import UploadPlanner
@@ -738,7 +738,7 @@ class PartitionReplica:
                 records = self.log.read_batches(
                     offset, max_bytes, end, at_least_one=at_least_one, condenses=True
                 )
-                if len(records) == HEADER_BYTES:
+                if is_one_empty_batch(records):
                     self._gaps = GapReader(self.log)
             if self._gaps is not None:
                 records = self._gaps.read(offset, max_bytes, end, at_least_one)

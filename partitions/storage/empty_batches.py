@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from struct import Struct
 
-from partitions.records import build_batch, parse_header, stamp
+from partitions.records import HEADER_BYTES, build_batch, parse_header, stamp
 from partitions.records.header import LENGTH_PREFIX_BYTES, NO_TIMESTAMP
 from raftlog.types import Buffer
 
@@ -30,7 +30,7 @@ def condensed(batches: memoryview) -> bytes:
     """Return `batches` without the empty ones, except at the end.
 
     An empty last batch is replaced by one that has no producer, and spans only its last offset. So
-    the result has no records exactly if it has the size of a header.
+    a result without records `is_one_empty_batch`.
     """
     kept: list[Buffer] = []
     position = last_position = kept_from = 0
@@ -49,3 +49,8 @@ def condensed(batches: memoryview) -> bytes:
         stamp(empty, last.last_offset, last.leader_epoch)
         kept.append(empty)
     return b"".join(kept)
+
+
+def is_one_empty_batch(batches: Buffer) -> bool:
+    """Return whether `batches` are nothing but the header of one batch."""
+    return len(batches) == HEADER_BYTES

@@ -91,7 +91,9 @@ def emptied(cluster: Cluster, topic: str, codec: str) -> list[Message]:
 
 
 def _ends_empty(cluster: Cluster, topic: str) -> bool:
-    return not parse_header(cluster.batches(topic, 0)[-1]).records_count
+    """A marker without a producer is sent in place of an empty batch."""
+    last = parse_header(cluster.batches(topic, 0)[-1])
+    return not last.records_count or (last.control and last.producer_id < 0)
 
 
 def marked(cluster: Cluster, topic: str, codec: str) -> list[Message]:

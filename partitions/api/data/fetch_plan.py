@@ -23,7 +23,7 @@ from functools import partial
 from itertools import compress
 
 from metadata.cluster.image import MetadataImage, Topic
-from partitions.api.data.fetch_ends import end_of_log
+from partitions.api.data.fetch_ends import EndForm, end_form, gap_ending
 from partitions.api.data.fetch_sessions import FetchSession
 from partitions.api.data.fetch_target import (
     NO_NODE,
@@ -38,10 +38,11 @@ from partitions.api.framework.context import RequestContext, guarded
 from partitions.api.framework.leader_confirmation import not_confirmed
 from partitions.api.framework.leadership import NO_EPOCH, asked_topic
 from partitions.errors import ErrorCode, KafkaError
-from partitions.records.header import HEADER_BYTES, end_of
+from partitions.records.header import end_of
 from partitions.replicas.interface import NO_OFFSET, Replica
 from partitions.replicas.offline import read_error
 from partitions.security import Operation, topic_resource
+from partitions.storage.empty_batches import is_one_empty_batch
 from partitions.storage.readers.budget import TURN_BYTES
 from partitions.storage.remote.reader import RemoteWouldBlock
 from partitions.wire import fetch as schema
@@ -110,6 +111,7 @@ class FetchPlan:
 
     __slots__ = (
         "_context",
+        "_end_form",
         "_min_bytes",
         "_rack",
         "_read_bytes_max",
@@ -137,6 +139,7 @@ class FetchPlan:
         self._rotates = request.session_epoch > 0
         self._rack = request.rack_id if len(request.rack_id) <= RACK_CHARACTERS_MAX else ""
         self.isolation = request.isolation_level
+        self._end_form = end_form(context.api_version, request.isolation_level)
         self.max_bytes = max(0, min(request.max_bytes, services.settings.fetch_max_bytes))
         self._min_bytes = request.min_bytes
         self._read_bytes_max = max(READ_BYTES_MAX, request.min_bytes)
@@ -144,7 +147,7 @@ class FetchPlan:
         self._shape: list[tuple[str, bytes, int]] = []
         """Each topic's name, id and number of partitions, in order, for grouping the response."""
         self._repeats: dict[FetchTarget, bytes] = {}
-        """The empty batches at the ends of partitions that this connection has asked for before."""
+        """The endings of partitions (`fetch_ends`) that this connection has asked for before."""
         self._session = session
         if session is None:
             for wanted in request.topics:
@@ -457,15 +460,15 @@ class FetchPlan:
             records = replica.read(target.offset, max(0, limit), end, at_least_one=first)
             if hurries and not len(records):
                 raise _NoTurn
-            if len(records) == HEADER_BYTES:
-                ending = end_of_log(records, target.offset, self._context.api_version)
+            ending = gap_ending(self._end_form, records, target.offset, end)
+            if ending is not None:
                 return self._at_end(target, replica, ending, limit, first)
             return self._found(target, replica, records)
 
     def _at_end(
         self, target: FetchTarget, replica: Replica, ending: bytes, limit: int, first: bool
     ) -> _Part:
-        """Return the result of a partition that has only an empty batch left (`fetch_ends`).
+        """Return the result of a partition that has only a gap left (`fetch_ends`).
 
         A repeat is left to `body`. Until then it neither ends the long poll, nor takes from another
         partition the right to exceed the limits.
@@ -479,16 +482,30 @@ class FetchPlan:
                 answer.records = ending
         return answer
 
+    def _separate_endings(self, answers: list[_Part]) -> None:
+        """Leave either the empty batches or the records in a response, but not both.
+
+        New empty batches come first, and the next Fetch brings the records. Repeated ones give way,
+        or a client that cannot pass them would never get a record.
+        """
+        filled = [answer for answer in answers if answer.records]
+        with_records = [x for x in filled if not is_one_empty_batch(x.records or _NO_BYTES)]
+        if len(with_records) < len(filled):
+            for answer in with_records:
+                answer.records = _NO_BYTES
+        elif with_records:
+            self._repeats.clear()
+
     def _add_repeats(self, answers: list[_Part]) -> None:
-        """Add the empty batches of `_repeats` that are still at their partitions' ends, and fit."""
+        """Add the endings of `_repeats` that are still at their partitions' ends, and fit."""
         total = sum([len(answer.records or _NO_BYTES) for answer in answers])
         for target, answer in zip(self.targets, answers, strict=False):
-            empty = self._repeats.get(target)
-            if empty is None or answer.records or end_of(empty) != self._end_in(answer):
+            ending = self._repeats.get(target)
+            if ending is None or answer.records or end_of(ending) != self._end_in(answer):
                 continue
-            if not total or len(empty) <= min(target.max_bytes, self.max_bytes - total):
-                answer.records = empty
-                total += len(empty)
+            if not total or len(ending) <= min(target.max_bytes, self.max_bytes - total):
+                answer.records = ending
+                total += len(ending)
 
     def _found(self, target: FetchTarget, replica: Replica, records: Buffer) -> _Part:
         answer: _Part = _new(_Part)  # The constructor is never compiled, and has 11 keywords.
@@ -560,6 +577,8 @@ class FetchPlan:
         """Build the response in the order of the request. A session omits unchanged partitions."""
         session, topics, position = self._session, [], 0
         usage = self._context.usage
+        if self._end_form is EndForm.EMPTY_ALONE:
+            self._separate_endings(answers)
         if self._repeats:
             self._add_repeats(answers)
         if session is not None:

@@ -7,8 +7,10 @@ from typing import NamedTuple
 import pytest
 
 from metadata.settings.tiering import ENABLE, URL
+from partitions.api.data.fetch_ends import DECODED_RECORDS_MAX
 from partitions.client import NodeDestination, TopicPartition, configs, imports, results
 from partitions.client.configs import ConfigOwnerType
+from partitions.copy.batches import read_chunk
 from partitions.records import Record, build_batch, iter_records, split_batches
 from partitions.records.imported import SPAN_MAX
 from partitions.storage import PartitionLog
@@ -24,11 +26,18 @@ OFTEN = {"remote.log.manager.task.interval.ms": "100", "log.retention.check.inte
 
 
 class Fetched(NamedTuple):
-    """For each partition, the offsets of the records and the offset after each empty batch."""
+    """For each partition, the offsets of the records, and the offset after each empty batch or
+    marker."""
 
     records: list[list[int]]
     gap_ends: list[list[int]]
     has_waited: bool
+
+
+def kind_of(header):
+    if header.control:
+        return "marker"
+    return "records" if header.records_count else "empty"
 
 
 class Copy:
@@ -54,6 +63,12 @@ class Copy:
         self._append(partition, bytes(batch), 1)
         return offset
 
+    def compacted_batch(self, offsets, span):
+        """Begin the log with a batch that has only kept the records at `offsets`."""
+        kept = [Record(offset, EPOCH_MS, None, b"") for offset in offsets]
+        batch = build_batch(kept, base_timestamp=EPOCH_MS, last_offset_delta=span - 1)
+        self._append(0, bytes(batch), span)
+
     def _append(self, partition, batches, offsets):
         start = self.ends[partition]
         self.ends[partition] += offsets
@@ -76,21 +91,34 @@ class Copy:
 
             self.cluster.run(moved())
 
-    async def fetch(self, *offsets, client=None, limit=LIMIT, version=12, **fields):
-        """Fetch from the first partitions at these offsets."""
+    async def batches(self, *offsets, client=None, limit=LIMIT, version=12, **fields):
+        """Fetch from the first partitions at these offsets, and return the batches of each."""
         client = client or self.client
         parts = [("t", partition, offset) for partition, offset in enumerate(offsets)]
         request = fetch(*parts, part_bytes=limit, max_wait=WAIT_MS, **fields)
         address = await client.locate(NodeDestination(1))
-        began_us = self.cluster.reactor.now_us()
         (topic,) = (await client.send(address, request, version=version)).responses
         assert not any(part.error_code for part in topic.partitions)
-        found = [split_batches(part.records) for part in topic.partitions]
-        return Fetched(
-            [[each.offset for _, batch in part for each in iter_records(batch)] for part in found],
-            [[head.next_offset for head, _ in part if not head.records_count] for part in found],
-            self.cluster.reactor.now_us() - began_us >= WAIT_MS * 1000,
-        )
+        return [split_batches(part.records) for part in topic.partitions]
+
+    async def fetch(self, *offsets, **options):
+        began_us = self.cluster.reactor.now_us()
+        records, gap_ends = [], []
+        for batches in await self.batches(*offsets, **options):
+            records.append([])
+            gap_ends.append([])
+            for header, batch in batches:
+                if header.control or not header.records_count:
+                    gap_ends[-1].append(header.next_offset)
+                else:
+                    records[-1] += [record.offset for record in iter_records(batch)]
+        waited_us = self.cluster.reactor.now_us() - began_us
+        return Fetched(records, gap_ends, waited_us >= WAIT_MS * 1000)
+
+    def ending(self, offset, **options):
+        """Return the kind and the last offset of each batch that the first partition sends."""
+        (batches,) = self.cluster.run(self.batches(offset, **options))
+        return [(kind_of(header), header.last_offset) for header, _ in batches]
 
     def ask(self, *offsets, **options):
         return self.cluster.run(self.fetch(*offsets, **options))
@@ -173,12 +201,65 @@ def test_the_end_of_the_log_is_sent_at_once_and_then_waited_at():
     assert copy.cluster.run(answer()) == ([[offset]], [[]], False)
 
 
-def test_old_versions_get_a_record_before_their_offset_with_the_end_of_the_log():
+def test_the_version_and_the_isolation_level_decide_the_form_of_the_end():
     copy = Copy()
     copy.gap(5)
-    assert copy.ask(3, version=10) == ([[2]], [[5]], False)
-    assert copy.ask(3, version=10) == ([[2]], [[5]], True)
-    assert copy.ask(3, version=11).records == copy.ask(0, version=10).records == [[]]
+    for _ in "first", "repeated":
+        assert copy.ending(3, version=4) == [("empty", 4)]
+        assert copy.ending(3, version=4, isolation_level=1) == [("marker", 4)]
+        for level in 0, 1:
+            for version in 5, 10:
+                ending = copy.ending(3, version=version, isolation_level=level)
+                assert ending == [("marker", 2), ("empty", 4)]
+            for version in 11, 12:
+                assert copy.ending(3, version=version, isolation_level=level) == [("marker", 4)]
+        assert copy.ending(0, version=10) == [("empty", 4)]
+
+
+def test_a_copy_reads_the_end_of_the_log_as_a_gap_that_proves_nothing():
+    copy = Copy()
+    copy.record()
+    copy.gap()
+    chunk = copy.cluster.run(read_chunk(copy.client, TopicPartition("t", 0), 1, 2))
+    assert (chunk.end, chunk.batches, chunk.last_batch) == (2, b"", None)
+    assert chunk.is_compacted
+
+
+def test_a_marker_also_stands_for_the_removed_end_of_the_last_batch():
+    copy = Copy()
+    copy.compacted_batch([0, 1], span=5)
+    assert copy.ending(1) == [("records", 4)]
+    assert copy.ending(2) == copy.ending(4) == [("marker", 4)]
+    assert copy.ending(2, version=4) == copy.ending(2, version=10) == [("records", 4)]
+    copy.gap()
+    assert copy.ending(2) == [("marker", 5)]
+    copy.record(LARGE)
+    assert copy.ending(2)[0] == ("records", 4)
+
+
+def test_a_marker_never_hides_a_record():
+    copy = Copy()
+    copy.compacted_batch([0, 3], span=5)
+    assert copy.ask(2).records == copy.ask(3).records == [[0, 3]]
+    assert copy.ask(4).records == [[]]
+    copy.record()
+    assert copy.ask(4).records == [[0, 3, 5]]
+
+
+def test_a_batch_of_many_records_is_not_searched_for_its_last():
+    copy = Copy({"segment.bytes": str(1 << 20)})
+    count = DECODED_RECORDS_MAX + 1
+    copy.compacted_batch(range(count), span=count + 1)
+    assert copy.ending(count) == [("records", count)]
+
+
+def test_version_4_never_gets_an_empty_batch_beside_the_records_of_another_partition():
+    copy = Copy()
+    copy.gap()
+    copy.record(partition=1)
+    assert copy.ask(0, 0, version=4) == ([[], []], [[1], []], False)
+    assert copy.ask(0, 0, version=4) == ([[], [0]], [[], []], False)
+    assert copy.ask(0, 1, version=4) == ([[], []], [[1], []], True)
 
 
 def test_a_partition_that_is_waited_at_holds_up_no_other():

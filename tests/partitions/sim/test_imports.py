@@ -292,7 +292,7 @@ def answers_before_the_commit(monkeypatch):
 
 def shows_long_empty_batches(monkeypatch):
     monkeypatch.setattr("partitions.storage.reading.condensed", bytes)
-    monkeypatch.setattr("partitions.replicas.replica.HEADER_BYTES", -1)
+    monkeypatch.setattr("partitions.replicas.replica.is_one_empty_batch", lambda batches: False)
 
 
 @pytest.mark.guard
