@@ -57,12 +57,26 @@ public class Driver {
         Thread input = new Thread(() -> new Scanner(System.in).hasNext());
         input.setDaemon(true);
         input.start();
-        try (var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+        String prefix = System.getenv("VALUE_PREFIX");
+        var values = new ByteArrayDeserializer() {
+            @Override
+            public byte[] deserialize(String topic, byte[] value) {
+                if (prefix != null && !new String(value).startsWith(prefix)) {
+                    throw new IllegalArgumentException("nobody has written the value " + text(value));
+                }
+                return value;
+            }
+        };
+        try (var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), values)) {
             consumer.subscribe(topics);
             while (input.isAlive()) {
                 for (ConsumerRecord<byte[], byte[]> record : consumer.poll(Duration.ofMillis(200))) {
                     System.out.println(record.topic() + " " + record.partition() + " " + record.offset()
                         + " " + record.timestamp() + " " + text(record.key()) + " " + text(record.value()));
+                    if (System.getenv("PAUSES") != null) {
+                        consumer.pause(consumer.assignment());
+                        consumer.resume(consumer.assignment());
+                    }
                 }
             }
         }

@@ -186,6 +186,13 @@ class Cluster:
         found = asked[group].result(PATIENCE_S).topic_partitions
         return {(each.topic, each.partition): each.offset for each in found}
 
+    def commit(self, group: str, offsets: Mapping[tuple[str, int], int]) -> None:
+        """Set the offsets of a group that has no members."""
+        partitions = [TopicPartition(*partition, offset) for partition, offset in offsets.items()]
+        change = ConsumerGroupTopicPartitions(group, partitions)
+        self._admin.alter_consumer_group_offsets([change])[group].result(PATIENCE_S)
+        assert self.committed(group) == offsets
+
     def fetch_requests(self) -> int:
         """The number of Fetch requests that quorate's brokers have received."""
         total = 0.0

@@ -16,6 +16,9 @@ import threading
 POLL_S = 0.2
 JOIN_S = 60
 ISOLATION_LEVEL = os.environ.get("ISOLATION_LEVEL")
+VALUE_PREFIX = os.environ.get("VALUE_PREFIX")
+PAUSES = "PAUSES" in os.environ
+LOG_ENDS = int(os.environ.get("LOG_ENDS", "0"))
 
 
 class KafkaPython:
@@ -47,14 +50,28 @@ class KafkaPython:
         if ISOLATION_LEVEL and "isolation_level" in KafkaConsumer.DEFAULT_CONFIG:
             self.settings["isolation_level"] = ISOLATION_LEVEL
         consumer = KafkaConsumer(
-            *topics, **self.settings, group_id=group, auto_offset_reset="earliest"
+            *topics,
+            **self.settings,
+            group_id=group,
+            auto_offset_reset="earliest",
+            value_deserializer=deserialize,
         )
         # Version 3 forgets its join if `poll` times out during it.
         poll_s = POLL_S if __version__.startswith("2.") else JOIN_S
+        # Version 2.0.2 raises IndexError if a partition has only an empty batch left.
+        errors_left = LOG_ENDS if __version__ == "2.0.2" else 0
         while goes_on():
-            for records in consumer.poll(poll_s * 1000).values():
+            try:
+                polled = consumer.poll(poll_s * 1000)
+            except IndexError:
+                if not errors_left:
+                    raise
+                errors_left -= 1
+                continue
+            for records in polled.values():
                 for r in records:
                     show(r.topic, r.partition, r.offset, r.timestamp, r.key, r.value)
+                    pause_and_resume(consumer)
         consumer.close()
 
 
@@ -103,6 +120,9 @@ class Confluent:
             if (m := consumer.poll(POLL_S)) is not None:
                 assert m.error() is None, m.error()
                 show(m.topic(), m.partition(), m.offset(), m.timestamp()[1], m.key(), m.value())
+                if PAUSES:
+                    consumer.pause(consumer.assignment())
+                    consumer.resume(consumer.assignment())
         consumer.close()
 
 
@@ -122,11 +142,13 @@ class AioKafka:
             group_id=group,
             auto_offset_reset="earliest",
             isolation_level=ISOLATION_LEVEL,
+            value_deserializer=deserialize,
         ) as consumer:
             while goes_on():
                 for records in (await consumer.getmany(timeout_ms=POLL_S * 1000)).values():
                     for r in records:
                         show(r.topic, r.partition, r.offset, r.timestamp, r.key, r.value)
+                        pause_and_resume(consumer)
 
 
 class Kcat:
@@ -147,6 +169,19 @@ class Kcat:
 
 
 LIBRARIES = {"kafka": KafkaPython, "confluent_kafka": Confluent, "aiokafka": AioKafka, "kcat": Kcat}
+
+
+def deserialize(value):
+    if VALUE_PREFIX and not value.startswith(VALUE_PREFIX.encode()):
+        raise ValueError(f"nobody has written the value {value!r}")
+    return value
+
+
+def pause_and_resume(consumer):
+    """For kafka-python and aiokafka."""
+    if PAUSES:
+        consumer.pause(*consumer.assignment())
+        consumer.resume(*consumer.assignment())
 
 
 def show(*fields):

@@ -16,8 +16,14 @@ async function main() {
   await consumer.connect()
   await consumer.subscribe({ topics, fromBeginning: true })
   await consumer.run({
-    eachMessage: async ({ topic, partition, message: { offset, timestamp, key, value } }) =>
-      console.log([topic, partition, offset, timestamp, shown(key), shown(value)].join(' ')),
+    eachMessage: async ({ topic, partition, message: { offset, timestamp, key, value } }) => {
+      console.log([topic, partition, offset, timestamp, shown(key), shown(value)].join(' '))
+      if (process.env.PAUSES) {
+        const all = topics.map(topic => ({ topic }))
+        consumer.pause(all)
+        consumer.resume(all)
+      }
+    },
   })
 }
 

@@ -6,11 +6,14 @@ import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from functools import partial
+from itertools import product
 from pathlib import Path
+from typing import NamedTuple
+from uuid import uuid4
 
 from jepsen.systems import kafka_jars as jars
 from jepsen.systems.quorate import Quorate
@@ -22,7 +25,7 @@ from tests.interop.old_clients.cluster import Cluster, running
 from tests.interop.old_clients.processes import PATIENCE_S, Member, Message, member
 from tests.interop.old_clients.rows import attempt
 from tests.interop.results import Result
-from tests.interop.shapes.table import Log, Table
+from tests.interop.shapes.table import LOG_END, PREFIX, Log, Table
 from tests.live.waiting import wait_for
 
 HERE = Path(__file__).parent
@@ -30,6 +33,8 @@ COMMITTED, UNCOMMITTED = LEVELS = "read_committed", "read_uncommitted"
 IDLE_S = 1.0
 IDLE_FETCHES_MAX = 8
 """For each consumer in IDLE_S. Most clients wait for 500 ms in each Fetch."""
+REPEATS = 20
+"""librdkafka reports an error at the eleventh response that has only an empty batch."""
 
 
 @dataclass(frozen=True)
@@ -82,6 +87,12 @@ CLIENTS = (
     GoProgram("kafka-go", "programs/kafka_go/consume", shows_markers=True),
     *[each for each in CURRENT if isinstance(each, clients.Java)],
     *OLD,
+    # These three use older versions of Fetch than their successors.
+    clients.Python(
+        "kafka-python-ng 2.2.3", "kafka-python-ng==2.2.3", shows_markers=True, module="kafka"
+    ),
+    clients.Python("kafka-python 2.2.15", "kafka-python==2.2.15", module="kafka"),
+    clients.Python("aiokafka 0.12.0", "aiokafka==0.12.0", module="aiokafka"),
 )
 
 
@@ -89,22 +100,31 @@ def name_of(client: Client) -> str:
     return f"shapes: {client.name}"
 
 
-def expected(log: Log, client: Client, level: str) -> list[Message]:
-    """A client that shows markers knows no transactions, and so returns aborted records too."""
-    hides_aborted = level == COMMITTED and not client.shows_markers
-    return [each for each in log.messages if not (hides_aborted and each in log.aborted)]
+class Reader(NamedTuple):
+    """A running consumer, and the offset at which it began in each of its logs."""
 
+    consumer: Member
+    client: Client
+    level: str
+    starts: Mapping[Log, int]
 
-def faults(consumer: Member, logs: Sequence[Log], client: Client, level: str) -> list[str]:
-    """The logs of which the consumer has not got exactly the expected records so far."""
-    read = [each for each in consumer.read() if not (client.shows_markers and each.key in MARKERS)]
-    found = []
-    for log in logs:
-        got, wanted = [m for m in read if m.topic == log.topic], expected(log, client, level)
-        if got != wanted:
-            offsets = [[each.offset for each in some[:10]] for some in (got, wanted)]
-            found.append(f"{log.topic}, {level}: {offsets[0]} instead of {offsets[1]}")
-    return found
+    def expected(self, log: Log) -> list[Message]:
+        """A client that shows markers knows no transactions, and returns aborted records too."""
+        hides_aborted = self.level == COMMITTED and not self.client.shows_markers
+        hidden = log.aborted if hides_aborted else []
+        return [m for m in log.messages if m.offset >= self.starts[log] and m not in hidden]
+
+    def faults(self) -> Iterator[str]:
+        """The logs of which the consumer has not got exactly the expected records so far."""
+        read = self.consumer.read()
+        for log in self.starts:
+            got = [m for m in read if m.topic == log.topic]
+            if self.client.shows_markers and log.has_markers:
+                got = [m for m in got if m.key not in MARKERS]
+            if got != (wanted := self.expected(log)):
+                offsets = [[each.offset for each in some[-10:]] for some in (got, wanted)]
+                where = f"{self.client.name}: {log.topic}, {self.level}"
+                yield f"{where}: ends with {offsets[0]} instead of {offsets[1]}"
 
 
 def is_idle(cluster: Cluster, consumers: int) -> bool:
@@ -114,27 +134,76 @@ def is_idle(cluster: Cluster, consumers: int) -> bool:
 
 
 def check(table: Table, readers: Sequence[Client], patience_s: float = PATIENCE_S) -> None:
+    check_from_the_start(table, readers, patience_s)
+    check_at_the_end(table, readers, patience_s)
+
+
+def check_from_the_start(table: Table, readers: Sequence[Client], patience_s: float) -> None:
     """Under both isolation levels, the clients must get each record once, and then idle."""
     with ExitStack() as stack:
-        started = [_start(stack, table, client, level) for client in readers for level in LEVELS]
+        started = []
+        for client, level in product(readers, LEVELS):
+            starts = dict.fromkeys(table.logs, 0)
+            started.append(_start(stack, table, f"{client.name} {level}", client, level, starts))
+        _expect_records(started, patience_s)
+        _expect_idling(table, started, patience_s)
 
-        def all_faults() -> list[str]:
-            return [f"{each[2].name}: {fault}" for each in started for fault in faults(*each)]
 
-        with suppress(AssertionError):  # the faults say more
-            wait_for(lambda: not all_faults(), patience_s, "the records", poll_s=0.2)
-        assert not all_faults(), "\n".join(all_faults())
-        wait_for(lambda: is_idle(table.cluster, len(started)), patience_s, "the fetches to wait")
-        assert not all_faults(), "\n".join(all_faults())
+def check_at_the_end(table: Table, readers: Sequence[Client], patience_s: float) -> None:
+    """The clients resume after the last record of each log that ends with its shape.
+
+    One more partition gets records one by one, so they pause and resume again and again. They must
+    get exactly those records, and nothing that a strict deserializer refuses.
+    """
+    ends = {log: log.resume_offset() for log in table.logs if log.position == LOG_END}
+    busy = Log(table, "busy", uuid4().hex)
+    busy.write(busy.new())
+    with ExitStack() as stack:
+        started = []
+        for client, level in product(readers, LEVELS):
+            # Real markers would reach such a client's deserializer on Kafka too.
+            logs = [log for log in ends if not (client.shows_markers and log.has_markers)]
+            starts = {busy: 0} | {log: ends[log] for log in logs}
+            group = f"{client.name} {level} at the end"
+            table.cluster.commit(group, {(log.topic, 0): start for log, start in starts.items()})
+            variables = {"VALUE_PREFIX": PREFIX, "PAUSES": "1"}
+            started.append(_start(stack, table, group, client, level, starts, variables))
+        _expect_records(started, patience_s)
+        for _ in range(REPEATS):
+            busy.write(busy.new())
+            _expect_records(started, patience_s)
+        _expect_idling(table, started, patience_s)
 
 
 def _start(
-    stack: ExitStack, table: Table, client: Client, level: str
-) -> tuple[Member, list[Log], Client, str]:
-    topics = [log.topic for log in table.logs]
-    group, variables = f"{client.name} {level}", {"ISOLATION_LEVEL": level}
+    stack: ExitStack,
+    table: Table,
+    group: str,
+    client: Client,
+    level: str,
+    starts: Mapping[Log, int],
+    variables: Mapping[str, str] = {},
+) -> Reader:
+    topics = [log.topic for log in starts]
+    log_ends = sum(log.position == LOG_END for log in starts)
+    variables = {"ISOLATION_LEVEL": level, "LOG_ENDS": str(log_ends), **variables}
     consumer = member(client, table.cluster.access, group, *topics, variables=variables)
-    return stack.enter_context(consumer), table.logs, client, level
+    return Reader(stack.enter_context(consumer), client, level, starts)
+
+
+def _faults(readers: Sequence[Reader]) -> list[str]:
+    return [fault for reader in readers for fault in reader.faults()]
+
+
+def _expect_records(readers: Sequence[Reader], patience_s: float) -> None:
+    with suppress(AssertionError):  # the faults say more
+        wait_for(lambda: not _faults(readers), patience_s, "the records", poll_s=0.1)
+    assert not _faults(readers), "\n".join(_faults(readers))
+
+
+def _expect_idling(table: Table, readers: Sequence[Reader], patience_s: float) -> None:
+    wait_for(lambda: is_idle(table.cluster, len(readers)), patience_s, "the fetches to wait")
+    assert not _faults(readers), "\n".join(_faults(readers))
 
 
 def run(readers: Sequence[Client]) -> Iterator[tuple[str, list[Result]]]:

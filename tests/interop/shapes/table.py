@@ -7,6 +7,8 @@ from contextlib import closing
 from itertools import count
 from typing import ClassVar
 
+from confluent_kafka.admin import OffsetSpec
+
 from partitions.client import Client, TopicPartition, imports, results, sockets
 from partitions.records import Record, build_batch, parse_header
 from partitions.records.imported import SPAN_MAX
@@ -17,6 +19,8 @@ from tests.live.waiting import wait_for
 
 LARGE_BYTES = 1_100_000
 """More than any client fetches of a partition by default."""
+PREFIX = "key-"
+"""Every key and value begins with this."""
 SEGMENT_MS = 600_000
 SETTINGS = {"max.message.bytes": 2 * LARGE_BYTES, "segment.ms": SEGMENT_MS}
 COMPACTED = {"cleanup.policy": "compact", "delete.retention.ms": 0, "min.cleanable.dirty.ratio": 1}
@@ -35,13 +39,14 @@ class Log:
         self.messages: list[Message] = []
         """Also those of aborted transactions."""
         self.aborted: list[Message] = []
+        self.has_markers = False
         self._table = table
         self._cluster = table.cluster
         self._keys = count()
         self._cluster.create(self.topic, SETTINGS | self.settings, 1)
 
     def new(self, size: int = 10, later_ms: int = 0) -> Message:
-        key = b"key-%d" % next(self._keys)
+        key = f"{PREFIX}{next(self._keys)}".encode()
         return Message(self.topic, 0, -1, now_ms() + later_ms, key, key.ljust(size, b"."))
 
     def write(self, *batch: Message) -> list[Message]:
@@ -56,11 +61,13 @@ class Log:
         (producer.commit_transaction if commits else producer.abort_transaction)(PATIENCE_S)
         self.messages += written
         self.aborted += [] if commits else written
+        self.has_markers = True
+        wait_for(self._ends_with_marker, PATIENCE_S, f"the marker in {self.topic}")
 
-        def has_marker() -> bool:
-            return parse_header(self._cluster.batches(self.topic, 0)[-1]).control
-
-        wait_for(has_marker, PATIENCE_S, f"the marker in {self.topic}")
+    def _ends_with_marker(self) -> bool:
+        """A marker without a producer is not stored: it stands for a gap."""
+        last = parse_header(self._cluster.batches(self.topic, 0)[-1])
+        return last.control and last.producer_id >= 0
 
     def forget(self, removed: Sequence[Message]) -> None:
         self.messages = [each for each in self.messages if each not in removed]
@@ -69,18 +76,23 @@ class Log:
         self._cluster.trim(self.topic, 0, offset)
         self.forget([each for each in self.messages if each.offset < offset])
 
+    def resume_offset(self) -> int:
+        """The offset after the last record, or the log's start if it has none."""
+        if self.messages:
+            return self.messages[-1].offset + 1
+        return self._cluster.offset(self.topic, 0, OffsetSpec.earliest())
+
     def compact(self) -> None:
         """Request compactions until only `messages` are left, and no marker at the log's end."""
 
         def is_done() -> bool:
-            last = parse_header(self._cluster.batches(self.topic, 0)[-1])
-            has_marker = last.control and last.records_count
-            if not has_marker and self._cluster.stored(self.topic) == self.messages:
+            if not self._ends_with_marker() and self._cluster.stored(self.topic) == self.messages:
                 return True
             self._cluster.alter(self.topic, {"compaction.requested.ms": now_ms()})
             return False
 
         wait_for(is_done, PATIENCE_S, f"the compaction of {self.topic}", poll_s=0.2)
+        self.has_markers = False
 
 
 class CompactedLog(Log):

@@ -107,15 +107,19 @@ func produce(brokers []string, config func() *sarama.Config) {
 	}
 }
 
-type printer struct{}
+type printer struct{ group sarama.ConsumerGroup }
 
 func (printer) Setup(sarama.ConsumerGroupSession) error   { return nil }
 func (printer) Cleanup(sarama.ConsumerGroupSession) error { return nil }
 
-func (printer) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
+func (p printer) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
 	for m := range claim.Messages() {
 		fmt.Println(m.Topic, m.Partition, m.Offset, m.Timestamp.UnixMilli(), shown(m.Key), shown(m.Value))
 		session.MarkMessage(m, "")
+		if os.Getenv("PAUSES") != "" {
+			p.group.PauseAll()
+			p.group.ResumeAll()
+		}
 	}
 	return nil
 }
@@ -132,7 +136,7 @@ func consume(brokers []string, config *sarama.Config, name string, topics []stri
 		stop()
 	}()
 	for running.Err() == nil {
-		must(0, group.Consume(running, topics, printer{}))
+		must(0, group.Consume(running, topics, printer{group}))
 	}
 	must(0, group.Close())
 }

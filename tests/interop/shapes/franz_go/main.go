@@ -51,6 +51,10 @@ func main() {
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			fmt.Println(r.Topic, r.Partition, r.Offset, r.Timestamp.UnixMilli(), shown(r.Key), shown(r.Value))
+			if os.Getenv("PAUSES") != "" {
+				client.PauseFetchTopics(topics...)
+				client.ResumeFetchTopics(topics...)
+			}
 		})
 	}
 }
