@@ -77,6 +77,7 @@ if TYPE_CHECKING:
         CorruptLog,
         DiskFailed,
         GroupOffline,
+        Interrupted,
         Misconfigured,
         NotLeader,
         OutcomeUnknown,
@@ -149,6 +150,7 @@ __all__ = [
     "GroupOffline",
     "CorruptLog",
     "DiskFailed",
+    "Interrupted",
     "PeerFault",
     "Misconfigured",
 ]

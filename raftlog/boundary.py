@@ -23,6 +23,7 @@ from traceback import walk_tb
 from typing import NamedTuple
 
 from raftlog import errors
+from raftlog.interruptions import signal_exception
 from raftlog.logs import get_logger
 from raftlog.only_reads import is_marked
 from raftlog.seams import Reactor, Timer
@@ -242,7 +243,12 @@ class Boundary:
 
         The exceptions that it wraps are checked too, so raising another one in their place hides
         nothing. With `discards_state`, the `discardable` modules do not count.
+
+        The exception of a signal handler is always fatal: it is no bug of the request that it has
+        interrupted, and the program waits for it.
         """
+        if signal_exception(error) is not None:
+            return True
         waiting, seen = [error], {id(error)}
         while waiting:
             each = waiting.pop()

@@ -165,6 +165,11 @@ class DiskFailed(RaftError):
     data."""
 
 
+class Interrupted(RaftError):
+    """The node has stopped, because an exception from outside, such as a signal handler's, has
+    interrupted a change of its state. The next start recovers as after a crash."""
+
+
 class PeerFault(RaftError):
     """Another node sent something that breaks the protocol; its connection is closed."""
 

@@ -3,7 +3,7 @@ also limits the rate of log lines.
 
 structlog's own default would print to standard output, which belongs to the program.
 
-These loggers never raise. The program's log may be on the very disk that is full, and the line that
+These loggers never fail. The program's log may be on the very disk that is full, and the line that
 reports a failure must not prevent the handling of that failure.
 """
 
@@ -18,6 +18,7 @@ from typing import Any
 
 import structlog
 
+from raftlog.interruptions import raise_if_from_signal
 from raftlog.seams import Reactor
 
 WARNING_US = 60_000_000
@@ -48,13 +49,15 @@ def _current() -> Any:
 def _log_or_drop(logger: Callable[[], Any], level: str, /, *arguments: Any, **values: Any) -> None:
     try:
         getattr(logger(), level)(*arguments, **values)
-    except Exception:
-        return
+    except Exception as error:
+        raise_if_from_signal(error)
 
 
 # A line's origin is the first frame outside structlog, both for the levels of a broker's loggers
 # and for structlog's `CallsiteParameterAdder`. This copy of the function counts as inside.
-_log = FunctionType(_log_or_drop.__code__, {"__name__": "structlog"})
+_log = FunctionType(
+    _log_or_drop.__code__, {"__name__": "structlog", "raise_if_from_signal": raise_if_from_signal}
+)
 
 
 class _Logger:

@@ -19,6 +19,7 @@ from raftlog.buffers import drop_bytes
 from raftlog.disk.access import DISK_FULL, explain
 from raftlog.disk.preallocation import Preallocation
 from raftlog.errors import DiskFailed
+from raftlog.interruptions import raise_if_from_signal
 from raftlog.only_reads import only_reads
 from raftlog.seams import File, FileSystem
 from raftlog.system import VECTORS_MAX, write_at
@@ -320,7 +321,8 @@ class OsFileSystem:
             measure = partial(_measure, self._resolve(path), device)
             preallocation = self._preallocation[device]
             return measure() if preallocation is None else preallocation.corrected(measure)
-        except OSError:
+        except OSError as error:
+            raise_if_from_signal(error)
             if not path:
                 raise
             return self.volume(path.rpartition("/")[0])

@@ -17,6 +17,7 @@ from contextlib import suppress
 from glob import escape, iglob
 from typing import Final, NamedTuple
 
+from raftlog.interruptions import raise_if_from_signal
 from raftlog.system.files import reclaimable_bytes
 from raftlog.volumes import Volume
 
@@ -104,7 +105,8 @@ class Preallocation:
             written, free = self._written_bytes, measure().free_bytes
             found = self._preallocated_bytes(lists_files)
             self._last = _Count(found, free, written, time.monotonic() + COUNT_VALID_S)
-        except OSError:
+        except OSError as error:
+            raise_if_from_signal(error)
             self._last = _Count()
         finally:
             self._counting.release()

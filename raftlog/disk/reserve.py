@@ -12,6 +12,7 @@ from typing import TypeVar
 
 from raftlog import system
 from raftlog.disk.fs import OsFile, OsFileSystem
+from raftlog.interruptions import raise_if_from_signal
 
 T = TypeVar("T")
 
@@ -69,6 +70,7 @@ class Reserve:
                 self._spare.append(system.spare_descriptor())
                 self._refilled.set()
         except OSError as error:
+            raise_if_from_signal(error)
             return _NAMES.get(error.errno or 0, str(error))
         return None
 

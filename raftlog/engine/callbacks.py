@@ -1,11 +1,17 @@
-"""Guards the engine's callbacks, so that an unexpected exception in one stops the engine and ends
-the process.
+"""Stops the engine as soon as an exception may have interrupted a change of its state.
+
+The engine then runs no further callback, writes and acknowledges nothing, and does not close
+cleanly. So no exception is worse for the data than a crash at the same moment.
 
 A callback that raises leaves the engine in an inconsistent state: Raft decisions that were taken
 and not written, or a flush that never finishes. Code further up the stack, such as the task of a
 connection, might catch the exception without knowing that. So every callback of the engine runs
 under this guard. Exceptions in requests and periodic tasks are caught earlier, by
 `raftlog.boundary`, and need not be fatal.
+
+In a program that embeds the engine, a signal handler can raise an exception at any line: also in a
+call from the program's own task, which `ChangeGuard` covers, and in the code that handles an
+earlier exception. So a change counts as unfinished unless it is known to have ended.
 """
 
 from __future__ import annotations
@@ -14,17 +20,54 @@ from collections.abc import Callable
 from functools import partial
 
 from raftlog.boundary import Boundary
+from raftlog.errors import Interrupted
+from raftlog.interruptions import is_interruption
 from raftlog.seams import Reactor, Timer
+
+
+class ChangeGuard:
+    """A context manager for code that changes an engine's state outside its callbacks.
+
+    The code's own exceptions are refusals, and pass. One that interrupts it from outside passes
+    too, but first stops the engine. The block must not wait, or run a callback of the engine.
+    """
+
+    def __init__(self, broken: Callable[[BaseException], None]) -> None:
+        self.unfinished = 0
+        """How many changes have begun and not ended. Once one is interrupted, this stays above 0,
+        whatever happens to the code that reports the interruption."""
+        self._broken = broken
+
+    def __enter__(self) -> None:
+        self.unfinished += 1
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        if error is None or not is_interruption(error):
+            self.unfinished -= 1
+        else:
+            self.report(type(error).__name__)
+
+    def report(self, cause: str = "an exception") -> None:
+        """Stop the engine because a change is unfinished, unless it has stopped already."""
+        self._broken(Interrupted(f"{cause} has interrupted a change of this node's state"))
+
+
+def changes_of(reactor: Reactor) -> ChangeGuard:
+    """Return the guard of the engine that `reactor` belongs to, or one that stops nothing."""
+    if isinstance(reactor, GuardedReactor):
+        return reactor.changes
+    return ChangeGuard(lambda error: None)
 
 
 class GuardedReactor:
     """Wraps the event loop's interface (`seams.Reactor`) and implements it again, so that an
     exception in any of the engine's callbacks stops the engine."""
 
-    def __init__(self, reactor: Reactor, broken: Callable[[Exception], None]) -> None:
+    def __init__(self, reactor: Reactor, broken: Callable[[BaseException], None]) -> None:
         """`broken(error)` is called with any exception that a callback raises."""
         self._reactor = reactor
         self._broken = broken
+        self.changes = ChangeGuard(broken)
         self.random = reactor.random
         self.now_us = reactor.now_us
         self.wall_ms = reactor.wall_ms
@@ -74,8 +117,16 @@ class GuardedReactor:
         done(error)
 
     def guard(self, callback: Callable[..., object], *args: object) -> None:
-        """Call `callback(*args)`, and stop the engine if it raises an exception."""
+        """Call `callback(*args)`, and stop the engine if it raises an exception. Nothing is called
+        once a change of the engine's state is unfinished."""
+        if self.changes.unfinished:
+            self.changes.report()
+            return
         try:
-            callback(*args)
-        except Exception as error:
-            self._broken(error)
+            try:
+                callback(*args)
+            except BaseException as error:
+                self._broken(error)
+        except BaseException:
+            self.changes.unfinished += 1  # A second exception may have interrupted `_broken`.
+            raise

@@ -32,6 +32,7 @@ from raftlog.engine.wal_sync import PendingGroupCommit, WalSync
 from raftlog.errors import CorruptLog, DiskFailed, OfflineCause, PeerFault, cause_of
 from raftlog.framing import PREFIX_BYTES
 from raftlog.histogram import HistogramCounts
+from raftlog.interruptions import is_interruption
 from raftlog.messages import AppendRequest, Message, SnapshotChunk
 from raftlog.ready import Ready, SoftState
 from raftlog.seams import Reactor
@@ -69,7 +70,9 @@ class Engine:
     ) -> None:
         """`fail` is called once, and ends the process; nothing is sent after that.
 
-        It gets DiskFailed, or an unexpected exception (a bug, here or in an application).
+        It gets DiskFailed, Interrupted, or an unexpected exception (a bug, here or in an
+        application). What is no `Exception`, such as SystemExit, stops the engine too, and is then
+        raised to the event loop instead.
 
         A sync of the write-ahead log may run on the loop instead of the storage thread while syncs
         take less than `inline_sync_below_us` on average; see `raftlog.engine.wal_sync`.
@@ -79,6 +82,7 @@ class Engine:
         self.wal = wal
         reactor = self.reactor = GuardedReactor(reactor, self._broken)
         self.boundary = self.reactor.boundary
+        self.changes = self.reactor.changes
         self.timing = timing
         self.on_app_frame: Callable[[ReplicaId, memoryview], None] = lambda peer, body: None
         self.on_leadership: Callable[[Group], None] = lambda group: None
@@ -224,7 +228,7 @@ class Engine:
             node.joined(joined_after)
         if self._is_catching_up:
             node.catch_up_before_voting()
-        group = Group(group_id, node, log, app, self._mark, self.take_offline)
+        group = Group(group_id, node, log, app, self._mark, self.take_offline, self.changes)
         self.groups[group_id] = group
         self._schedule.update(group)
         group.mark_dirty()
@@ -330,7 +334,7 @@ class Engine:
         connection. A message that only breaks its own group's rules is dropped, so that the other
         groups stay connected.
         """
-        if self._failed:
+        if self._failed or self.changes.unfinished:
             return
         self._in += 1
         self.links.spoke.add(replica.node)
@@ -357,7 +361,8 @@ class Engine:
                 self.links.receive(replica, kind, frames.body(frame))
         except PeerFault:
             raise
-        except Exception as error:
+        except BaseException as error:
+            self.changes.unfinished += 1  # before any call, in which a signal handler could run
             self._broken(error)
 
     def _deliver_held(self, group: Group, replica: ReplicaId, message: Message, size: int) -> None:
@@ -477,6 +482,8 @@ class Engine:
         # Most passes only send or apply. The first one lets the recycler see the log.
         if storing or self._durable_callbacks or self.wal.has_staged or self._passes == 1:
             self._store(storing)
+            if self.changes.unfinished:
+                return
         elif self.links.outgoing:
             self.links.flush()
         for group, ready in decided:
@@ -542,6 +549,8 @@ class Engine:
         if self.links.outgoing:
             self.links.flush()
         self._sync.finish()
+        if self.changes.unfinished:  # The sync has failed, or was interrupted.
+            return
         for group, ready in storing:
             if not group.pause.queues_writes:
                 self._guard(group, self._write_log, group, ready)
@@ -707,10 +716,11 @@ class Engine:
         """Close the write-ahead log and all groups' logs, after the loop has ended. It blocks.
 
         With `clean`, first make everything durable and mark the write-ahead log as cleanly shut
-        down.
+        down. That is left out if an exception may have interrupted a change.
         """
         self.stop()
-        if clean and self._failure is None:
+        clean = clean and not self.changes.unfinished
+        if clean:
             self.checkpoints.cover_references(self.groups.values())
         self.wal.close(clean=clean)
         for group in self.groups.values():
@@ -720,15 +730,17 @@ class Engine:
         """Stop and call `fail`, after a failed write or sync or an unexpected exception.
 
         It is then unknown what is durable and which decisions were carried out, so nothing is
-        acknowledged or sent any more.
+        written, acknowledged or sent any more.
         """
         if self._failed:
-            if error is self._failure:
-                raise error  # raised by `fail`, for the code that runs this process
+            # The code that runs this process waits for these, and `fail` may have raised the first.
+            if error is self._failure or is_interruption(error):
+                raise error
             return
+        self.changes.unfinished += 1
         self.stop()
         self._failure = error
-        if isinstance(error, OSError):
+        if isinstance(error, OSError) and not is_interruption(error):
             failure = DiskFailed(str(error))
             failure.__cause__ = error
             self._fail(failure)

@@ -9,6 +9,7 @@ from typing import Final, Protocol, runtime_checkable
 
 from raftlog import former_names
 from raftlog.core import Node
+from raftlog.engine.callbacks import ChangeGuard
 from raftlog.engine.pauses import GroupPause, PauseState
 from raftlog.errors import ChangeRefused, GroupOffline, Misconfigured, NotLeader, RaftError
 from raftlog.ready import SoftState
@@ -125,6 +126,7 @@ class Group:
         "new_reads",
         "waiters",
         "written_us",
+        "_changes",
         "_mark",
         "_next_context",
         "_take_offline",
@@ -138,6 +140,7 @@ class Group:
         app: Application,
         mark: Callable[[Group], None],
         take_offline: Callable[[Group, str], None],
+        changes: ChangeGuard | None = None,
     ) -> None:
         self.id = group_id
         self.node = node
@@ -184,6 +187,7 @@ class Group:
         self.sink: tuple[SnapshotMeta, SnapshotSink] | None = None
         self.offline = ""
         """Why the replica is out of service; empty while it is in service."""
+        self._changes = changes or ChangeGuard(lambda error: None)
         self._mark = mark
         self._take_offline = take_offline
         self._next_context = 1
@@ -223,19 +227,27 @@ class Group:
         """
         if self.offline or self.closed:
             raise self._out_of_service()
-        entry = self.node.propose(kind, span, payload)
-        if on_done is not None:
-            self.waiters.append((entry.index, on_done))
-        if not self.dirty:
-            self._mark(self)
+        # This is `with self._changes`, without its two calls for each batch.
+        self._changes.unfinished += 1
+        try:
+            entry = self.node.propose(kind, span, payload)
+            if on_done is not None:
+                self.waiters.append((entry.index, on_done))
+            if not self.dirty:
+                self._mark(self)
+        except BaseException as error:
+            self._changes.__exit__(None, error, None)
+            raise
+        self._changes.unfinished -= 1
         return entry
 
     def change(self, voters: tuple[ReplicaId, ...], learners: tuple[ReplicaId, ...] = ()) -> Entry:
         """Start changing the group's members to these; see `Node.change`."""
         if self.offline or self.closed:
             raise self._out_of_service()
-        entry = self.node.change(voters, learners)
-        self.mark_dirty()
+        with self._changes:
+            entry = self.node.change(voters, learners)
+            self.mark_dirty()
         return entry
 
     def try_change(
@@ -263,8 +275,9 @@ class Group:
             return NotLeader(str(self._out_of_service()))
         refusal = self.node.transfer_refusal(target)
         if refusal is None:
-            self.node.transfer(target)
-            self.mark_dirty()
+            with self._changes:
+                self.node.transfer(target)
+                self.mark_dirty()
         return refusal
 
     def _out_of_service(self) -> RaftError:
@@ -275,20 +288,23 @@ class Group:
     def renew_term(self, now_us: int) -> None:
         """Start a new term if this replica is the leader and the only voter. Otherwise do
         nothing."""
-        self.node.renew_term(now_us)
-        self.mark_dirty()
+        with self._changes:
+            self.node.renew_term(now_us)
+            self.mark_dirty()
 
     def step_down(self, now_us: int, successor: ReplicaId | None = None) -> None:
         """Stop leading at once, and let the other voters elect. A `successor` campaigns first."""
-        self.node.step_down(now_us, successor)
-        self.mark_dirty()
+        with self._changes:
+            self.node.step_down(now_us, successor)
+            self.mark_dirty()
 
     def campaign(self, now_us: int) -> None:
         """Make this replica treat its leader as lost, and start an election at once. This has an
         effect only on a follower."""
-        self.node.leader_lost(now_us, first=True)
-        self.campaigns_first = True
-        self.mark_dirty()
+        with self._changes:
+            self.node.leader_lost(now_us, first=True)
+            self.campaigns_first = True
+            self.mark_dirty()
 
     def when_heard(self, callback: Callable[[], None]) -> None:
         """Call `callback` once, at the group's next event, such as a follower's reply, a commit or

@@ -12,6 +12,7 @@ carried forward like any other group's, and its entries are kept (`raftlog.wal.k
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from functools import partial
 
@@ -20,6 +21,7 @@ from raftlog.engine.network.links import PeerLinks
 from raftlog.engine.reachability import PeerReachability
 from raftlog.engine.timers import TickSchedule
 from raftlog.errors import CorruptLog
+from raftlog.interruptions import raise_if_from_signal
 from raftlog.messages import TimeoutNow
 from raftlog.seams import Reactor
 from raftlog.types import Role
@@ -72,6 +74,9 @@ class OfflineGroups:
         the outcome UNKNOWN later in this iteration of the event loop."""
         if self._groups.get(group.id) is not group:
             return  # offline already
+        damage = sys.exception()
+        if isinstance(damage, CorruptLog):
+            raise_if_from_signal(damage)  # A signal is no damage, and must not be recorded as that.
         # Remove the group first. From here on it gets no messages or ticks, and `guard` keeps a
         # sync that is in flight from releasing its acks.
         del self._groups[group.id]

@@ -127,9 +127,11 @@ class WalSync:
     def _timed(self, job: Callable[[], None]) -> None:
         begin = self._reactor.now_us()
         job()
-        self.waited_us += self.waiting_us
-        self._began_us = None
-        took_us = self._reactor.now_us() - begin
+        end = self._reactor.now_us()
+        if self._began_us is not None:
+            self.waited_us += end - self._began_us
+            self._began_us = None
+        took_us = end - begin
         self._average_us = (7 * self._average_us + took_us) // 8
         self.took_us.add(took_us)
 

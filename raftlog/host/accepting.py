@@ -14,6 +14,7 @@ from trio.lowlevel import wait_readable
 from raftlog.addresses import normal_host
 from raftlog.host.forks import keep_from_children
 from raftlog.host.limited_log import Complaints
+from raftlog.interruptions import raise_if_from_signal
 
 PAUSE_S: Final = 0.1
 PER_TURN_MAX: Final = 64
@@ -52,6 +53,7 @@ class Acceptor:
             try:
                 sock, address = self._listener.accept()
             except OSError as error:
+                raise_if_from_signal(error)
                 self._left = 0
                 if error.errno in _OUT_OF_RESOURCES:
                     reason = str(error)

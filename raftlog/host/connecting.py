@@ -16,6 +16,7 @@ from trio.lowlevel import spawn_system_task, wait_writable
 
 from raftlog.addresses import is_name, join
 from raftlog.host.forks import keep_from_children
+from raftlog.interruptions import raise_if_from_signal
 
 CONNECT_S = 1.0
 """Each address of a host name gets this many seconds to accept a connection."""
@@ -130,6 +131,7 @@ class Connector:
             try:
                 sock = await _first_connection(found, patience)
             except OSError as error:  # also if there is no descriptor for the socket
+                raise_if_from_signal(error)
                 refusals.append(error.errno == ECONNREFUSED)
                 self.errors[host, port] = _explain(error)
             else:
@@ -180,6 +182,7 @@ async def _first_connection(found: tuple[Any, ...], patience: int) -> socket.soc
         try:
             opened.append(await _connect(socket.socket(family, kind, protocol), address, limit_s))
         except OSError as error:
+            raise_if_from_signal(error)
             errors.append(error)
         nursery.cancel_scope.cancel()
 

@@ -44,6 +44,7 @@ from raftlog.host.limited_log import Complaints
 from raftlog.host.stream import RunPass, Stream
 from raftlog.host.tls_session import HANDSHAKE_RECORD, NotTls, TlsSession, explain
 from raftlog.host.tls_socket import TlsSocket
+from raftlog.interruptions import raise_if_from_signal
 from raftlog.logs import get_logger
 from raftlog.types import Buffer, ReplicaId
 
@@ -512,6 +513,7 @@ class Mesh:
             sock.close()
             if not isinstance(error, (trio.TooSlowError, PeerFault, OSError)):
                 raise
+            raise_if_from_signal(error)
             if node is not None and isinstance(sock, TlsSocket):
                 self._refuse_plain.discard(node)
             elif node is not None:

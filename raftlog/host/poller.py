@@ -24,6 +24,7 @@ from contextvars import copy_context
 from functools import partial
 from typing import Any, Final, cast
 
+from trio import Cancelled
 from trio.lowlevel import (
     Abort,
     RunVar,
@@ -122,15 +123,18 @@ class Poller:
             while read():
                 await wait_readable(descriptor)
             return
+        reader = _Reader(read, current_task(), has_priority)
         self._watch.add(descriptor)
-        reader = self._readers[descriptor] = _Reader(read, current_task(), has_priority)
-        if has_priority:
-            self._priority.add(descriptor)
-        if is_preferred:
-            self.prefer(descriptor)
         try:
-            await wait_task_rescheduled(partial(self._abort, descriptor))
+            self._readers[descriptor] = reader
+            if has_priority:
+                self._priority.add(descriptor)
+            if is_preferred:
+                self.prefer(descriptor)
+            await wait_task_rescheduled(partial(self._abort, descriptor, reader))
         finally:
+            if self._readers.get(descriptor) is reader:  # interrupted before it fell asleep
+                self._forget(descriptor)
             if reader.error is not None:  # also if `read` has cancelled its task before
                 raise reader.error
 
@@ -167,8 +171,11 @@ class Poller:
         self._priority_due_s = time.monotonic() + PRIORITY_INTERVAL_S
         return True
 
-    def _abort(self, descriptor: int, _raise_cancel: object) -> Abort:
-        self._forget(descriptor)
+    def _abort(self, descriptor: int, reader: _Reader, _raise_cancel: object) -> Abort:
+        try:
+            self._forget(descriptor)
+        except BaseException as error:  # It would keep trio from cancelling the other tasks.
+            reader.error = error
         return Abort.SUCCEEDED
 
     def _forget(self, descriptor: int) -> None:
@@ -183,19 +190,48 @@ class Poller:
     async def _run(self) -> None:
         """Serve the readable descriptors until the trio loop exits."""
         descriptor = self._watch.descriptor
+        interruption: BaseException | None = None
         try:
             while descriptor is not None:
-                await wait_readable(descriptor)
-                until = time.monotonic() + TURN_S
-                while self._read_all():
-                    has_input = self._direct is not None and self._direct.wait()
-                    if not has_input and time.monotonic() >= until:
-                        break
+                try:
+                    if interruption is not None:
+                        self._fail_all(interruption)
+                        interruption = None
+                    await self._read_forever(descriptor)
+                except (Cancelled, GeneratorExit):
+                    raise
+                except BaseException as error:
+                    if not self._readers:
+                        raise
+                    interruption = error
         finally:
             self._readers.clear()
             self._watch.close()
             self._priority.close()
             self._preferred.close()
+
+    async def _read_forever(self, descriptor: int) -> None:
+        while True:
+            await wait_readable(descriptor)
+            until = time.monotonic() + TURN_S
+            while self._read_all():
+                has_input = self._direct is not None and self._direct.wait()
+                if not has_input and time.monotonic() >= until:
+                    break
+
+    def _fail_all(self, error: BaseException) -> None:
+        """Raise an exception that has interrupted the poller itself in the tasks that it serves.
+
+        It is usually a signal handler's, and trio would report it as an internal error if it ended
+        a system task. Every task gets it, because the work of any may have been dropped.
+        """
+        self.is_sharing = False
+        self._ends = []
+        self.shared_bytes = 0
+        for descriptor, reader in list(self._readers.items()):
+            reader.error = error
+            self._forget(descriptor)
+            reschedule(reader.task)
 
     def _read_all(self) -> bool:
         """Serve each readable descriptor once. Return False if none was, or if a task was woken."""

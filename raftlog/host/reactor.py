@@ -56,8 +56,12 @@ class Wake:
             self._flag = False
             await trio.lowlevel.checkpoint()
             return
-        self._task = current_task()
-        await wait_task_rescheduled(self._abort)
+        try:
+            self._task = current_task()
+            await wait_task_rescheduled(self._abort)
+        except BaseException:
+            self._task = None  # A signal handler may have raised before the task fell asleep.
+            raise
 
     def _abort(self, _raise_cancel: object) -> Abort:
         self._task = None
@@ -313,11 +317,18 @@ class TrioReactor:
             self._soon_wake.set()
 
     async def _run_soon(self) -> None:
-        while True:
-            await self._soon_wake.wait()
-            self.finish_pass()
-            if self._failure is not None:
-                raise self._failure
+        try:
+            while True:
+                await self._soon_wake.wait()
+                self.finish_pass()
+                self._raise_failure()
+        except trio.Cancelled:
+            self._raise_failure()  # It may be the program's own exception, which must not get lost.
+            raise
+
+    def _raise_failure(self) -> None:
+        if self._failure is not None:
+            raise self._failure
 
     async def _run_timers(self) -> None:
         alarm = self._alarm = system.open_alarm()

@@ -14,6 +14,7 @@ from __future__ import annotations
 import os
 import shutil
 import socket
+import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, closing
@@ -46,12 +47,14 @@ from raftlog.engine import (
     StateMachines,
     open_groups,
 )
+from raftlog.engine.callbacks import ChangeGuard
 from raftlog.engine.network import frames
 from raftlog.engine.state_machine import COMMAND_BYTES_MAX, SNAPSHOT_BYTES, SNAPSHOT_ENTRIES
 from raftlog.engine.wal_sync import INLINE_BELOW_US
 from raftlog.errors import (
     CorruptLog,
     DiskFailed,
+    Interrupted,
     Misconfigured,
     NotLeader,
     OutcomeUnknown,
@@ -59,11 +62,13 @@ from raftlog.errors import (
     RaftError,
 )
 from raftlog.host import peer_listener
+from raftlog.host.faults import is_cancellation, program_exception
 from raftlog.host.forks import keep_from_children
 from raftlog.host.limited_log import Complaints
 from raftlog.host.mesh import Mesh, PeerAddress, PeerTls
 from raftlog.host.peer_listener import make_mesh
 from raftlog.host.reactor import TrioReactor
+from raftlog.interruptions import is_interruption, raise_if_from_signal
 from raftlog.logs import WARNING_US, get_logger
 from raftlog.messages import Message
 from raftlog.ready import SoftState
@@ -156,6 +161,12 @@ class Replicated(Generic[R]):
         GroupOffline."""
         return self.replica.group
 
+    def _changes(self) -> ChangeGuard:
+        engine = self.replica.engine
+        assert engine is not None  # or `group` would have raised
+        return engine.changes
+
+    @trio.lowlevel.enable_ki_protection
     async def propose(self, command: bytes) -> R:
         """Replicate `command`. Returns the result of `apply` once it is committed and applied here.
 
@@ -170,7 +181,8 @@ class Replicated(Generic[R]):
             answers.append((outcome, result))
             finished.set()
 
-        self.replica.propose(command, on_done)
+        with self._changes():
+            self.replica.propose(command, on_done)
         await finished.wait()
         outcome, result = answers[0]
         if outcome is not Outcome.DONE:
@@ -180,6 +192,7 @@ class Replicated(Generic[R]):
             )
         return result  # type: ignore[return-value]  # None only if `apply` returned that
 
+    @trio.lowlevel.enable_ki_protection
     async def read(self) -> None:
         """Wait until the local state machine has applied every command that was acknowledged so
         far.
@@ -196,7 +209,8 @@ class Replicated(Generic[R]):
             finished.set()
 
         asked_as = (group.node.role, group.node.term)
-        self.replica.read(on_done)
+        with self._changes():
+            self.replica.read(on_done)
         await finished.wait()
         if outcomes[0] is Outcome.DONE:
             return
@@ -345,9 +359,21 @@ class RaftHost:
         exceptions of a state machine, and CorruptLog if a peer shows the directory to be stale. The
         process should then exit. Every vote and acknowledgement that the node has sent is on its
         disk.
+
+        An exception that a signal handler raises inside the node stops it as a crash would, and is
+        raised here unchanged. If it has interrupted the program's own call, such as `propose`, that
+        call raises it, and this method raises Interrupted.
         """
-        with keep_from_children(DirectoryLock(self._fs.root)):
-            await self._run_locked(task_status=task_status)
+        earlier = sys.exception()
+        try:
+            with keep_from_children(DirectoryLock(self._fs.root)):
+                await self._run_locked(task_status=task_status)
+            return
+        except BaseException as error:
+            own = program_exception(error, earlier)
+            if own is None:
+                raise
+        raise own
 
     async def _run_locked(self, *, task_status: trio.TaskStatus[None]) -> None:
         """Like `run`, for a caller that holds the directory's lock."""
@@ -355,7 +381,7 @@ class RaftHost:
             self._reserve.refill()
             reactor = TrioReactor()
             self.mesh = self._make_mesh(reactor, listener)
-            clean = True
+            clean = False
             try:
                 with self._scope:
                     async with trio.open_nursery() as nursery:
@@ -365,8 +391,11 @@ class RaftHost:
                         nursery.start_soon(self.mesh.run)
                         nursery.start_soon(self._check_files, self._witness())
                         task_status.started()
-            except Exception:
-                clean = False
+                clean = True
+            except BaseException as error:
+                clean = is_cancellation(error)
+                if clean and self._failure is not None and is_interruption(self._failure):
+                    raise self._failure from self._failure.__cause__
                 raise
             finally:
                 self._close(clean and self._failure is None)
@@ -390,12 +419,18 @@ class RaftHost:
         while not self._is_deleted(witness):
             self._reserve.refill()
             await trio.sleep(CHECK_S)
+            if self._engine is not None and self._engine.changes.unfinished:
+                # A second exception has interrupted the report of the first.
+                self._fail(
+                    Interrupted("an exception has interrupted a change of this node's state")
+                )
         self._fail(DiskFailed(f"the files in {self._fs.root} were deleted, moved or replaced"))
 
     def _is_deleted(self, witness: os.stat_result) -> bool:
         try:
             return not (os.path.samestat(witness, self._witness()) and self._fs.exists(FILE_NAME))
         except OSError as error:
+            raise_if_from_signal(error)
             return isinstance(error, FileNotFoundError | NotADirectoryError)
 
     def _on_shortage(self, limit: str) -> None:
@@ -436,7 +471,7 @@ class RaftHost:
         self._scope.cancel()
 
     def _fail(self, error: Exception) -> None:
-        self._failure = error
+        self._failure = self._failure or error
         self._scope.cancel()
 
     async def _recover(
@@ -498,10 +533,12 @@ class RaftHost:
                 cure=_STALE_DIRECTORY_CURE,
                 end=lambda text: self._fail(CorruptLog(text)),
             )
-            mesh.identities.remember()
-            self.on_engine(engine)
-            open_groups(engine, recovered, machines)
+            with engine.changes:
+                mesh.identities.remember()
+                self.on_engine(engine)
+                open_groups(engine, recovered, machines)
         except (RaftError, OSError) as error:
+            raise_if_from_signal(error)
             self._fail(error)
 
     def _close(self, clean: bool) -> None:
@@ -512,6 +549,7 @@ class RaftHost:
             self._unstarted.close()
             return
         engine.stop()
+        clean = clean and not engine.changes.unfinished
         for machine in self._machines.values():
             machine.end("this host has ended")
         if clean and self.mesh is not None:

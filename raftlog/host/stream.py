@@ -30,6 +30,7 @@ from raftlog.buffers import drop_bytes, first_bytes
 from raftlog.host import poller
 from raftlog.host.reactor import Wake
 from raftlog.host.tls_socket import PLAINTEXT_BYTES_MAX, TlsSocket
+from raftlog.interruptions import raise_if_from_signal
 from raftlog.system import VECTORS_MAX
 from raftlog.system.tcp_counts import has_unread_bytes
 from raftlog.types import Buffer
@@ -252,6 +253,7 @@ class Stream:
                 self.on_drained()
 
     def _note(self, error: OSError) -> None:
+        raise_if_from_signal(error)
         self.error = self.error or error.strerror or str(error)
 
     def unacknowledged_s(self) -> float:

@@ -31,7 +31,8 @@ from crc32c import crc32c
 
 from raftlog import former_names
 from raftlog.core.membership import encode_configuration
-from raftlog.errors import DiskFailed, OfflineReason, cause_of
+from raftlog.errors import DiskFailed, Interrupted, OfflineReason, cause_of
+from raftlog.interruptions import raise_if_from_signal
 from raftlog.seams import File, FileSystem
 from raftlog.storage import Checkpoint, PinnedFile
 from raftlog.types import NO_HARD_STATE, Buffer, Entry, HardState, SnapshotMeta
@@ -146,6 +147,9 @@ class Wal:
         `bound_bytes`, is higher if this one allows too few segments."""
         self._random = random
         self._failed: Exception | None = None
+        self._is_writing = False
+        """True during a write, and for good if an exception has interrupted one. The numbers of the
+        group commits and the end of the segment then no longer match the file."""
         self._sealed = True
         """True if the next group commit starts a new segment. A segment of an earlier process is
         never appended to."""
@@ -638,6 +642,9 @@ class Wal:
         return self._write(0)
 
     def _write(self, flags: int) -> int:
+        if self._is_writing:
+            raise Interrupted(f"write-ahead log {self._directory}: a write was interrupted")
+        self._is_writing = True
         rows, payloads = self._rows, self._payloads
         count = -(-len(rows) // RECORDS_MAX) or 1
         size = count * GROUP_COMMIT_HEADER_BYTES + len(rows) * ROW_BYTES + self._payload_bytes
@@ -660,6 +667,7 @@ class Wal:
         segment.end += size
         segment.capacity = max(segment.capacity, segment.end)
         self._account(segment, size)
+        self._is_writing = False
         return self._last_round
 
     def _add_group_commit(
@@ -911,7 +919,8 @@ class Wal:
         size = sum([segment.end + segment.referenced_bytes for segment in copied])
         try:
             return (usable_bytes(self._fs, self._directory) - self._segment_bytes - 2 * size) // 4
-        except OSError:
+        except OSError as error:
+            raise_if_from_signal(error)
             return self.bound_bytes
 
     def may_grow(self) -> bool:
@@ -919,7 +928,8 @@ class Wal:
         so, the WAL can afford to delay recycling, and to keep extra preallocated files."""
         try:
             return usable_bytes(self._fs, self._directory) >= self.bound_bytes
-        except OSError:
+        except OSError as error:
+            raise_if_from_signal(error)
             return False
 
     def _complete_segments(self) -> list[WalSegment]:
@@ -1087,11 +1097,11 @@ class Wal:
         """Close the WAL's files. With `clean`, first write and sync all queued records, and then an
         empty group commit that marks a clean shutdown.
 
-        This blocks, and background jobs must have finished. A WAL that has failed is closed without
-        that marker.
+        This blocks, and background jobs must have finished. A WAL that has failed, or whose write
+        was interrupted, is closed without writing.
         """
         try:
-            if clean and self._failed is None:
+            if clean and self._failed is None and not self._is_writing:
                 self._owed = self._owed or bool(self._due_controls)
                 self.write_round()
                 last = self._last_round

@@ -101,7 +101,7 @@ class Witness:
         storage thread. Concurrent calls may come in any order: each number is true, and the next
         call corrects one that is too low.
         """
-        if number:
+        if number and not self.used:
             self.mark_used()
         self.record(number)
         fresh = [segment for segment in segments if not segment.claimed]

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 import pytest
 
-from raftlog.errors import DiskFailed
+from raftlog.engine.callbacks import GuardedReactor
+from raftlog.errors import DiskFailed, Interrupted, NotLeader
 from raftlog.types import EntryKind
 from tests.raftlog.engine.rig import Node, Rig
+from tests.raftlog.signals import raise_in_handler
 
 ERRORS = [OSError(errno.ENOSPC, "No space left on device"), RuntimeError("nobody foresaw this")]
 
@@ -149,6 +152,86 @@ def test_what_raises_in_an_engine_ends_its_process(place: str, error: Exception)
     said = node.engine.statistics().frames_out
     rig.run(1.0)
     assert node.engine.statistics().frames_out == said, "it is not heard of any more"
+
+
+def writes_after_an_exit(place):
+    """Return how many group commits a leader writes after SystemExit, up to its clean close."""
+    rig = Rig(1)
+    node = rig.wait_leader()
+    rounds = []
+
+    def exit_once(*args, **values):
+        if not rounds:
+            rounds.append(node.engine.wal.last_round)
+            raise SystemExit
+
+    PLACES[place](rig, node, exit_once)
+    with pytest.raises(SystemExit):
+        rig.run(3.0)
+    node.engine.after_durable(lambda: None)
+    node.engine.wal.stage_empty_round()
+    rig.run(1.0)
+    node.engine.close()
+    return node.engine.wal.last_round - rounds[0]
+
+
+@pytest.mark.parametrize("place", [place for place in PLACES if place != "peer gone"])
+def test_nothing_is_written_after_an_exit(place):
+    assert writes_after_an_exit(place) == 0
+
+
+def test_a_guard_that_lets_exits_pass_is_caught(monkeypatch):
+    monkeypatch.setattr(GuardedReactor, "guard", lambda self, callback, *args: callback(*args))
+    assert writes_after_an_exit("on_done") > 0
+
+
+def test_a_signal_s_timeout_is_no_failure_of_the_disk():
+    rig = Rig(1)
+    node = rig.wait_leader()
+    error = TimeoutError()
+    node.expected.append(error)
+    on_done(rig, node, lambda outcome: raise_in_handler(error))
+    rig.run(1.0)
+    assert node.failures == [error]
+
+
+@pytest.mark.parametrize("is_report_interrupted", [False, True])
+def test_an_interrupted_proposal_stops_the_engine(is_report_interrupted):
+    rig = Rig(1)
+    node = rig.wait_leader()
+    rig.run(1.0)
+    group = node.group(1)
+    propose = group.node.propose
+
+    def interrupted(*args):
+        propose(*args)
+        raise_in_handler(TimeoutError())
+
+    faulty_core(node, "propose", interrupted)
+    if is_report_interrupted:
+        node.engine.changes.report = lambda cause: raise_in_handler(TimeoutError())
+    last_round = node.engine.wal.last_round
+    # The rig raises unexpected failures again.
+    with pytest.raises((TimeoutError, Interrupted)):
+        group.propose(EntryKind.DATA, 1, b"x")
+    vars(node.engine.changes).pop("report", None)
+    group.mark_dirty()
+    with suppress(Interrupted):
+        rig.run(1.0)
+    node.engine.close()
+    assert [type(failure) for failure in node.failures] == [Interrupted]
+    assert node.engine.wal.last_round == last_round
+
+
+def test_a_refused_proposal_stops_nothing():
+    rig = Rig(1)
+    leader = rig.wait_leader()
+    follower = next(node for node in rig.nodes if node is not leader)
+    with pytest.raises(NotLeader):
+        follower.group(1).propose(EntryKind.DATA, 1, b"x")
+    turns = follower.engine.turns
+    rig.run(1.0)
+    assert follower.engine.turns > turns
 
 
 def test_the_others_go_on() -> None:

@@ -1,0 +1,109 @@
+"""The exception of a signal handler is told from the interrupted code's own."""
+
+from __future__ import annotations
+
+import signal
+import sys
+from functools import partial
+from random import Random
+
+import pytest
+
+from raftlog.boundary import Boundary
+from raftlog.errors import Interrupted
+from raftlog.interruptions import hidden_signal_exception, is_interruption, signal_exception
+from raftlog.testing.disk import VirtualDisk
+from raftlog.wal import Wal
+from tests.raftlog.signals import TimeLimit, raise_in_handler, run_handler
+
+
+def plain(number, frame):
+    raise TimeLimit
+
+
+def starred(*arguments):
+    raise TimeLimit
+
+
+def uninstalls_itself(number, frame):
+    signal.signal(number, signal.SIG_IGN)
+    raise TimeLimit
+
+
+def with_state(state, number, frame):
+    raise TimeLimit
+
+
+class Alarm:
+    def __call__(self, number, frame):
+        raise TimeLimit
+
+
+def caught(work, *arguments):
+    try:
+        work(*arguments)
+    except BaseException as error:
+        return error
+    raise AssertionError("nothing was raised")
+
+
+@pytest.mark.parametrize(
+    "handler", [plain, starred, uninstalls_itself, partial(with_state, 1), Alarm()]
+)
+def test_every_form_of_handler_is_recognized(handler):
+    error = caught(run_handler, handler)
+    assert signal_exception(error) is error
+
+
+def test_an_installed_handler_is_recognized_without_its_arguments_and_not_when_it_is_called():
+    def deletes(number, frame):
+        del number, frame
+        raise TimeLimit
+
+    before = signal.signal(signal.SIGUSR1, deletes)
+    try:
+        assert is_interruption(caught(signal.raise_signal, signal.SIGUSR1))
+        signal.signal(signal.SIGUSR1, plain)
+        assert not is_interruption(caught(plain, signal.SIGUSR1.value, None))
+    finally:
+        signal.signal(signal.SIGUSR1, before)
+
+
+def test_wrapping_hides_nothing():
+    error = caught(run_handler, plain)
+    wrapper = ValueError()
+    wrapper.__cause__ = error
+    assert signal_exception(ExceptionGroup("", [KeyError(), wrapper])) is error
+
+
+def test_a_program_may_fail_by_itself_while_it_handles_a_signal():
+    try:
+        run_handler(plain)
+    except TimeLimit:
+        earlier = sys.exception()
+        own = caught(int, "x")
+    assert not is_interruption(own)
+    assert hidden_signal_exception(own, earlier) is None
+    assert hidden_signal_exception(own, None) is earlier
+
+
+def test_the_boundary_does_not_keep_a_signal_from_the_program():
+    with pytest.raises(TimeLimit):
+        Boundary(lambda: 0).run("duty", run_handler, plain)
+
+
+def test_a_wal_writes_nothing_after_an_interrupted_write(monkeypatch):
+    disk = VirtualDisk(Random(1))
+    wal, _ = Wal.open(disk, "wal", part_bytes=64 * 1024, random=Random(1))
+    wal.stage_create(1, b"first")
+    wal.sync_now()
+    wal.stage_create(2, b"second")
+    with monkeypatch.context() as patch:
+        patch.setattr(Wal, "_account", lambda *arguments: raise_in_handler(TimeLimit()))
+        with pytest.raises(TimeLimit):
+            wal.write_round()
+    with pytest.raises(Interrupted):
+        wal.write_round()
+    wal.close()
+    _, recovered = Wal.open(disk, "wal", part_bytes=64 * 1024, random=Random(2))
+    assert sorted(recovered.groups) == [1, 2]
