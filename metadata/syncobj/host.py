@@ -10,7 +10,8 @@ import os
 import threading
 import time
 from collections import deque
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 import trio
@@ -27,6 +28,7 @@ from metadata.syncobj.loops import Loop, ThreadLoop, TickedLoop
 from metadata.syncobj.objects import COMPARE, ObjectTable, Raised, encode_arguments, results_of
 from raftlog.errors import Misconfigured
 from raftlog.host.reactor import Wake
+from raftlog.interruptions import raise_if_from_signal
 from raftlog.logs import WARNING_US, get_logger
 from raftlog.ready import SoftState
 from raftlog.types import Role
@@ -61,13 +63,13 @@ _STATES: Final = {Role.FOLLOWER: 0, Role.PRE_CANDIDATE: 0, Role.CANDIDATE: 1, Ro
 
 
 def tell(hearer: Callable[..., object] | None, *what: Any) -> None:
-    """Call a callback of the program. Its exceptions are logged, and do not affect the member."""
+    """Call a callback of the program. Its exceptions are logged, and do not affect the member.
+    Those of a signal handler that has interrupted it are raised."""
     try:
         if hearer is not None:
             hearer(*what)
-    except KeyboardInterrupt:
-        raise
-    except BaseException:
+    except BaseException as error:
+        raise_if_from_signal(error)
         log.exception("a callback has failed", callback=repr(hearer))
 
 
@@ -121,6 +123,26 @@ class Batch:
             tell(asked.on_done, None, reason)
 
 
+class _InProgram:
+    """Gives the store the program's objects, and uses them only in the thread that may.
+
+    It implements `machine.ReplicatedObjects`.
+    """
+
+    def __init__(self, objects: ObjectTable, loop: Loop) -> None:
+        self._objects = objects
+        self._loop = loop
+
+    def call(self, calls: Sequence[Sequence[Any]]) -> bytes:
+        return self._loop.in_program(partial(self._objects.call, calls))
+
+    def captured(self) -> Iterable[tuple[str, bytes]]:
+        return self._loop.in_program(self._objects.captured)
+
+    def restore(self, parts: Iterable[tuple[str, bytes]]) -> None:
+        self._loop.in_program(partial(self._objects.restore, parts))
+
+
 class SyncObjHost:
     """Runs the member on trio, and queues calls until they are written to the Raft log."""
 
@@ -161,7 +183,7 @@ class SyncObjHost:
         self._closing = False
         self._process = os.getpid()
         self._token: trio.lowlevel.TrioToken | None = None
-        self.loop: Loop = ThreadLoop(self._run) if conf.autoTick else TickedLoop(self._run)
+        self.loop: Loop = ThreadLoop(self._run) if conf.autoTick else TickedLoop(self._run, tell)
 
     # --- for any thread
 
@@ -184,8 +206,12 @@ class SyncObjHost:
         elif self.failure is not None:  # the end of the member also fails queued calls
             self._refuse(FAIL_REASON.REQUEST_DENIED)
         elif not self._scheduled and self.store is not None:
-            self._scheduled = True
-            self.soon(self._send)
+            try:
+                self._scheduled = True
+                self.soon(self._send)
+            except BaseException:  # of a signal handler: let the next call schedule it
+                self._scheduled = False
+                raise
         return asked
 
     def _queue(self, asked: PendingCall) -> bool:
@@ -273,7 +299,7 @@ class SyncObjHost:
                     listen=conf.bindAddress or "",
                     secret=conf.password or "",
                     sync=conf.fsync,
-                    objects=self.objects,
+                    objects=_InProgram(self.objects, self.loop),
                 ) as self.store:
                     await self._serve(self.store)
             except NotAMember:
@@ -340,13 +366,17 @@ class SyncObjHost:
     def _ready(self) -> None:
         self.is_ready = True
         self._changes_due.set()
-        tell(self.conf.onReady)
+        self._tell_program(self.conf.onReady)
+
+    def _tell_program(self, callback: Callable[..., object] | None, *what: Any) -> None:
+        if callback is not None:
+            tell(self.loop.for_program(callback), *what)
 
     def _turned(self, now: SoftState) -> None:
         """Tell the program if this member's role has changed."""
         old, self.state = self.state, _STATES[now.role]
         if old != self.state:
-            tell(self.conf.onStateChanged, old, self.state)
+            self._tell_program(self.conf.onStateChanged, old, self.state)
 
     def _send(self) -> None:
         self._scheduled = False
@@ -422,8 +452,11 @@ class SyncObjHost:
     def compare(self, applied: int, digests: dict[str, int]) -> None:
         """If this member is the Raft leader, write the checksums of its replicated objects to the
         log, so that the followers can detect that their state has diverged. `applied` is the number
-        of calls after which the checksums were taken."""
-        if self.store is not None:
+        of calls after which the checksums were taken. Any thread may call this."""
+        self.soon(partial(self._compare, applied, digests))
+
+    def _compare(self, applied: int, digests: dict[str, int]) -> None:
+        if self.store is not None and self.failure is None:
             member = self.store.member
             if member.replica.state.leader == member.me:
                 arguments = encode_arguments((applied, digests), {})

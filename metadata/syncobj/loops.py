@@ -1,30 +1,37 @@
-"""The event loop of a `SyncObj`'s member: in a background thread, or bit by bit in the program's
-own thread whenever that calls `doTick`."""
+"""The event loop of a `SyncObj`'s member, which has a thread of its own: it runs all the time, or
+only while the program calls `doTick`."""
 
 from __future__ import annotations
 
-import sys
 import threading
 import time
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from collections import deque
+from collections.abc import Awaitable, Callable, Generator
+from functools import partial
 from queue import Empty, SimpleQueue
-from typing import Any, Protocol
+from typing import Any, Final, Generic, Protocol, TypeVar
 
 import trio
 
+from raftlog.errors import Interrupted
 from raftlog.host import poller
+from raftlog.interruptions import is_interruption
 
+T = TypeVar("T")
 Main = Callable[[], Awaitable[None]]
-BUSY_S = 0.01
+BUSY_S: Final = 0.01
 """A call of `doTick` that keeps finding more work returns after this many seconds, or after its
 `timeToWait` if that is longer."""
+END_S: Final = 5.0
+"""After a replicated method was interrupted, `doTick` waits at most this long for the member to
+end, before it raises the exception."""
 
 
 class Loop(Protocol):
     """What `ThreadLoop` and `TickedLoop` have in common."""
 
     thread: threading.Thread | None
+    """The thread that runs the program's replicated methods and callbacks."""
 
     def start(self) -> None:
         """Start the loop; a second call has no effect."""
@@ -35,9 +42,15 @@ class Loop(Protocol):
     def join(self) -> None:
         """Wait until the loop has exited. The caller must have asked it to stop."""
 
+    def in_program(self, work: Callable[[], T]) -> T:
+        """For the member: run `work`, which uses the program's objects, in `thread`."""
+
+    def for_program(self, callback: Callable[..., Any]) -> Callable[..., Any]:
+        """Wrap a callback of the program, so that the member's calls of it run in `thread`."""
+
 
 class ThreadLoop:
-    """Runs the member in a background thread, for `autoTick=True`."""
+    """Runs the member and the program's methods in a background thread, for `autoTick=True`."""
 
     def __init__(self, main: Main) -> None:
         self._main = main
@@ -59,92 +72,207 @@ class ThreadLoop:
         if self.thread is not None and self.thread is not threading.current_thread():
             self.thread.join()
 
+    def in_program(self, work: Callable[[], T]) -> T:
+        return work()
 
-class TickedLoop:
-    """Runs the member in the thread that calls `doTick`, with trio's guest mode."""
+    def for_program(self, callback: Callable[..., object]) -> Callable[..., object]:
+        return callback
 
-    def __init__(self, main: Main) -> None:
+
+class _Job(Generic[T]):
+    """Work that the member's thread waits for, and that the program's thread does at most once."""
+
+    def __init__(self, work: Callable[[], T] | None) -> None:
+        """Without `work`, the member only waits for a tick."""
+        self._has_work = work is not None
+        self.steps = self._run(work)
+        """A generator, because the interpreter itself records whether that runs or has ended. A
+        signal could come between any flag of ours and the work."""
+        self.results: list[T] = []
+        self.error: Exception | None = None
+        self.answered: SimpleQueue[None] = SimpleQueue()
+
+    def _run(self, work: Callable[[], T] | None) -> Generator[None, None, None]:
+        try:
+            if work is not None:
+                self.results.append(work())
+        except Exception as error:
+            if is_interruption(error):
+                raise
+            self.error = error
+        yield from ()
+
+    @property
+    def is_running(self) -> bool:
+        return bool(self.steps.gi_running)  # type: ignore[attr-defined]
+
+    @property
+    def was_interrupted(self) -> bool:
+        has_ended = self.steps.gi_frame is None  # type: ignore[attr-defined]
+        return self._has_work and has_ended and not self.results and self.error is None
+
+
+class TickedLoop(trio.abc.Instrument):
+    """Lets the member work only during `doTick`, and runs the program's replicated methods and
+    callbacks in the thread that calls it.
+
+    That is usually the main thread, in which signal handlers raise their exceptions at any line.
+    Neither trio nor the Raft engine could go on after one, so they run in another thread, and the
+    two threads take turns. A tick can then be interrupted anywhere: the next one continues. Only if
+    a replicated method is interrupted, the member stops.
+    """
+
+    def __init__(self, main: Main, call: Callable[..., None]) -> None:
+        """`call(callback, *arguments)` runs a callback of the program, and handles its errors."""
         self._main = main
-        self._due: SimpleQueue[Callable[[], object]] = SimpleQueue()
-        self._ended = False
-        self._interrupted = False
-        """True if Ctrl-C has ended the trio event loop. The current `tick` then raises
-        KeyboardInterrupt in the program."""
-        self._runner: Any = None
-        """trio's internal runner. trio keeps it in a thread-local variable, so it is saved here in
-        case another thread has to finish the loop."""
-        self._hooks = sys.get_asyncgen_hooks()
+        self._call = call
+        self._member: threading.Thread | None = None
+        self._due: deque[_Job[Any] | Callable[[], None]] = deque()
+        """Work for the program's thread, in order. The member waits for a job, and not for a
+        callback."""
+        self._wakeups: SimpleQueue[None] = SimpleQueue()
+        self._until_s = 0.0
+        """The member may begin new work until this time."""
+        self._is_busy = True
+        self._is_interrupted = False
+        self._has_ended = False
         self.thread: threading.Thread | None = None
 
     def start(self) -> None:
-        """Do nothing: this event loop only starts when the program first calls `doTick`."""
+        """Start the member's thread, which waits for the first tick."""
+        if self._member is None:
+            self._member = threading.Thread(target=self._run, name="syncobj", daemon=True)
+            self._member.start()
+
+    # --- in the member's thread
+
+    def _run(self) -> None:
+        try:
+            trio.run(self._main, instruments=[self])
+        finally:
+            self._has_ended = True
+            self._is_busy = False
+            self._wake()
+
+    def before_io_wait(self, timeout: float) -> None:
+        """Let the tick return, if trio has nothing left to do."""
+        if timeout > 0:
+            self._is_busy = False
+            self._wake()
+
+    def after_io_wait(self, timeout: float) -> None:
+        """Hold back trio's next work until the program is in a tick."""
+        self._is_busy = True
+        if time.monotonic() >= self._until_s and not self._is_interrupted:
+            self._wait_for(_Job(None))
+
+    def in_program(self, work: Callable[[], T]) -> T:
+        job = _Job(work)
+        if not self._is_interrupted:
+            self._wait_for(job)
+        if job.results:
+            return job.results[0]
+        if job.error is not None:
+            raise job.error
+        self._is_interrupted = True  # It now ends without further ticks.
+        raise Interrupted(
+            "an exception of the program has interrupted the work on its replicated objects, "
+            "which may be half changed: restart the program"
+        )
+
+    def _wait_for(self, job: _Job[Any]) -> None:
+        self._due.append(job)
+        self._wake()
+        job.answered.get()
+
+    def for_program(self, callback: Callable[..., object]) -> Callable[..., object]:
+        return partial(self._pass_on, callback)
+
+    def _pass_on(self, callback: Callable[..., object], *arguments: object) -> None:
+        if threading.current_thread() is self._member:
+            self._due.append(partial(self._call, callback, *arguments))
+        else:
+            callback(*arguments)
+
+    def _wake(self) -> None:
+        if self._wakeups.empty():
+            self._wakeups.put(None)
+
+    # --- in the program's thread
 
     def tick(self, wait_s: float) -> None:
         """Run the work that is due, waiting up to `wait_s` seconds if there is none."""
-        # Trio's hooks for async generators apply only during a tick. Otherwise its end would put
-        # back those of its start, which may belong to an asyncio loop that has closed since.
-        hooks = sys.get_asyncgen_hooks()
-        try:
-            self._tick(wait_s)
-        finally:
-            sys.set_asyncgen_hooks(*hooks)
-
-    def _tick(self, wait_s: float) -> None:
         if self.thread is None:
+            self.start()
             self.thread = threading.current_thread()
-            trio.lowlevel.start_guest_run(
-                self._main,
-                run_sync_soon_threadsafe=self._due.put,
-                done_callback=self._end,
-                host_uses_signal_set_wakeup_fd=True,  # asyncio's, perhaps
-            )
-            self._runner = _trios_context().runner
-            self._hooks = sys.get_asyncgen_hooks()
         elif self.thread is not threading.current_thread():
             raise RuntimeError("doTick must always be called in the same thread")
-        sys.set_asyncgen_hooks(*self._hooks)
-        until = time.monotonic() + max(wait_s, BUSY_S)
-        with suppress(Empty):
-            self._due.get(block=wait_s > 0, timeout=wait_s)()
-            while time.monotonic() < until:
-                self._due.get_nowait()()
-        if self._interrupted:
-            self._interrupted = False
-            raise KeyboardInterrupt
+        try:
+            self._until_s = until_s = time.monotonic() + max(wait_s, BUSY_S)
+            if not self._wakeups.empty():  # left from the last tick
+                self._wakeups.get()
+            if wait_s > 0 and not (self._due or self._is_busy):
+                self._wait(wait_s)
+            while self._run_due() and (left_s := until_s - time.monotonic()) > 0:
+                self._wait(left_s)
+        finally:
+            self._until_s = 0.0
 
-    def _end(self, outcome: Any) -> None:
-        self._ended = True
-        error = getattr(outcome, "error", None)
-        while isinstance(error, BaseExceptionGroup):
-            error = error.exceptions[0]
-        self._interrupted = isinstance(error, KeyboardInterrupt)
+    def _wait(self, timeout_s: float) -> None:
+        try:
+            self._wakeups.get(timeout=timeout_s)
+        except Empty:
+            return
+
+    def _run_due(self) -> bool:
+        """Run the work that the member has passed on, and return whether more may follow."""
+        is_busy = self._is_busy  # first, so that an idle member has left nothing in the queue
+        for _ in range(len(self._due)):
+            if not self._due:  # A callback has ticked, too.
+                break
+            work = self._due[0]
+            if not isinstance(work, _Job):
+                self._due.popleft()
+                work()
+            elif work.is_running:
+                return False  # A replicated method has called `doTick`.
+            else:
+                self._run_job(work)
+        return is_busy or self._is_busy
+
+    def _run_job(self, job: _Job[Any]) -> None:
+        # The job leaves the queue last, so that the next tick answers it if this one cannot.
+        try:
+            next(job.steps, None)
+        except BaseException:
+            if job.was_interrupted:
+                job.answered.put(None)
+                self._wait_until_stopped()
+            raise
+        job.answered.put(None)
+        self._due.popleft()
+
+    def _wait_until_stopped(self) -> None:
+        """Give the member time to stop, so that the program finds it stopped after the tick."""
+        until_s = time.monotonic() + END_S
+        while not self._has_ended and (left_s := until_s - time.monotonic()) > 0:
+            self._wait(left_s)
 
     def join(self) -> None:
-        """Run the stopping event loop until it has exited.
+        """Tick until the stopping event loop has exited.
 
         If another thread drives the loop with `doTick` and is still alive, return at once: that
-        thread will finish it.
+        thread will finish it. The same holds within a replicated method.
         """
-        if self.thread is threading.current_thread():
-            self._finish()
-        elif self.thread is not None and not self.thread.is_alive():
-            self.thread = threading.Thread(target=self._take_over)
-            self.thread.start()
-            self.thread.join()
+        if self._member is None:
+            return
+        if self.thread is None or not self.thread.is_alive():
+            self.thread = threading.current_thread()
+        if self.thread is not threading.current_thread() or self._is_in_job():
+            return
+        # After a fork, the member's thread is gone without having ended.
+        while self._due or (self._member.is_alive() and not self._has_ended):
+            self.tick(BUSY_S)
 
-    def _take_over(self) -> None:
-        """Run the event loop to its end in this thread. This is needed when the thread that called
-        `doTick` has exited before the program calls `destroy`."""
-        _trios_context().runner = self._runner
-        self._finish()
-
-    def _finish(self) -> None:
-        while not self._ended:
-            self.tick(0.01)
-
-
-def _trios_context() -> Any:
-    """Return trio's thread-local state. No public API can continue a run in another thread."""
-    from trio._core._run_context import GLOBAL_RUN_CONTEXT
-
-    return GLOBAL_RUN_CONTEXT
+    def _is_in_job(self) -> bool:
+        return any(isinstance(work, _Job) and work.is_running for work in self._due.copy())

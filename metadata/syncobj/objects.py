@@ -8,6 +8,7 @@ replicated methods, they run directly, without entries of their own.
 from __future__ import annotations
 
 import builtins
+import sys
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -22,6 +23,7 @@ from metadata.store.operations import REQUEST_BYTES_MAX
 from metadata.syncobj import state_file, states, values
 from raftlog.cbor_schema import Bytes, Int, Map, SchemaError, tuple_of
 from raftlog.errors import CannotSave, CorruptLog
+from raftlog.interruptions import hidden_signal_exception, raise_if_from_signal
 from raftlog.logs import get_logger
 from raftlog.untrusted_cbor import InvalidCbor
 
@@ -46,6 +48,10 @@ COMPARED_AFTER: Final = 10_000
 BYTES_A_CALL: Final = 50
 """Members periodically hash their replicated objects to detect divergence. For a large state, they
 do so once per `size / BYTES_A_CALL` method calls, which bounds the average cost per call."""
+OUT_OF_MEMORY: Final = (
+    "a replicated method has raised MemoryError: unless it did on all members, their objects may "
+    "have diverged"
+)
 
 
 def named(objects: Iterable[object]) -> dict[str, Any]:
@@ -84,7 +90,7 @@ def versions_of(kind: Any) -> dict[str, dict[int, Callable[..., Any]]]:
 class ObjectTable:
     """All replicated objects of one program, to which it applies committed calls.
 
-    It implements `machine.ReplicatedObjects`. The objects' methods run in the loop's thread.
+    It implements `machine.ReplicatedObjects`. The objects' methods run in `Loop.thread`.
     """
 
     def __init__(self) -> None:
@@ -164,20 +170,35 @@ class ObjectTable:
     def call(self, calls: Sequence[Sequence[Any]]) -> bytes:
         """Apply a committed batch of (method name, encoded arguments) calls, and return their
         encoded results, which `results_of` decodes. Raises CorruptLog if this program lacks one of
-        the methods."""
-        return values.encode([self._call(*each) for each in calls])
+        the methods.
 
-    def _call(self, method: str, arguments: bytes) -> list[Any]:
-        """Apply one call, and return [result], or [name, arguments] of its exception."""
+        If a signal handler interrupts a method, its exception is raised here. Only this member has
+        got it, so it is no result, and the objects must not be used any more.
+        """
+        earlier = sys.exception()
+        return values.encode(
+            [self._call(method, arguments, earlier) for method, arguments in calls]
+        )
+
+    def _call(self, method: str, arguments: bytes, earlier: BaseException | None) -> list[Any]:
+        """Apply one call, and return [result], or [name, arguments] of its exception. `earlier` is
+        the exception that the program was handling before."""
         if method in OWN_METHODS:
             return self._own(method, arguments)
         if method not in self._methods:
             raise CorruptLog(f"this program has no method {method}: start a version that has it")
+        has_begun = False
         try:
-            result = [_carried(method, self._run(method, *_read_arguments(arguments)))]
-        except KeyboardInterrupt:
-            raise  # the method was interrupted, on this member only
+            positional, named = _read_arguments(arguments)
+            has_begun = True
+            result = [_carried(method, self._run(method, positional, named))]
         except BaseException as error:
+            if (interruption := hidden_signal_exception(error, earlier)) is not None:
+                raise interruption from interruption.__cause__
+            if isinstance(error, MemoryError):
+                if not has_begun:
+                    raise
+                log.error(OUT_OF_MEMORY, method=method)
             result = _failure(error)
         self.applied += 1
         if self.applied == self._compare_at:
@@ -186,8 +207,8 @@ class ObjectTable:
         return result if self.applied & (self.applied - 1) else self._state_problem() or result
 
     def _run(self, method: str, positional: Sequence[Any], named: dict[str, Any]) -> Any:
-        self._applying = get_ident()
         try:
+            self._applying = get_ident()
             target, function = self._methods[method]
             return function(target, *positional, **named)
         finally:
@@ -305,6 +326,7 @@ class ObjectTable:
             try:
                 digests[name], taken = states.digest(target._serialize())
             except Exception as error:
+                raise_if_from_signal(error)
                 log.error("an object cannot be compared", object=name, reason=str(error))
                 continue
             size += taken
@@ -341,8 +363,8 @@ def _read_arguments(arguments: bytes) -> tuple[Sequence[Any], dict[str, Any]]:
         positional, named = values.decode(arguments)
         if type(positional) is list and type(named) is dict:
             return positional, named
-    except (InvalidCbor, TypeError, ValueError):
-        pass
+    except (InvalidCbor, TypeError, ValueError) as error:
+        raise_if_from_signal(error)
     raise InvalidRequest("the call is malformed: a method's arguments are a list and a dict")
 
 
@@ -352,6 +374,7 @@ def encode_arguments(positional: Sequence[Any], named: dict[str, Any]) -> bytes:
 
 
 def _failure(error: BaseException) -> list[Any]:
+    raise_if_from_signal(error)
     return [type(error).__name__, _arguments_of(error)]
 
 
@@ -359,6 +382,7 @@ def _carried(method: str, result: object) -> Any:
     try:
         return values.copy(result, RESULT_DEPTH_MAX)
     except (TypeError, ValueError) as error:
+        raise_if_from_signal(error)
         log.warning(
             "a result that cannot be replicated was replaced by None",
             method=method,
@@ -370,7 +394,8 @@ def _carried(method: str, result: object) -> Any:
 def _arguments_of(error: BaseException) -> list[Any]:
     try:
         return [values.copy(argument, RESULT_DEPTH_MAX) for argument in error.args]
-    except Exception:
+    except Exception as failure:
+        raise_if_from_signal(failure)
         return [_text_of(error)]
 
 

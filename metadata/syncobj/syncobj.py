@@ -279,8 +279,11 @@ class SyncObj(metaclass=_StartAfterInit):
         command = self.__objects.name(target, method.name)
         if waits:
             return self.__wait(command, arguments, named, timeout)
-        self.__host.call(command, arguments, named, callback or _nobody)
+        self.__host.call(command, arguments, named, self.__on_done(callback))
         return None
+
+    def __on_done(self, callback: OnDone | None) -> OnDone:
+        return self.__host.loop.for_program(callback) if callback else _nobody
 
     def __call_within(
         self,
@@ -297,7 +300,7 @@ class SyncObj(metaclass=_StartAfterInit):
             )
         result = self.__objects.run_within(target, method.kind, method.name, arguments, named)
         if callback is not None:
-            self.__host.soon(partial(tell, callback, result, FAIL_REASON.SUCCESS))
+            self.__host.soon(partial(tell, self.__on_done(callback), result, FAIL_REASON.SUCCESS))
         return result
 
     def __wait(
@@ -405,7 +408,7 @@ class SyncObj(metaclass=_StartAfterInit):
                 f"code version {newVersion} is not within {version} and {newest}, the version in "
                 "use and the newest that this program has"
             )
-        self.__host.call(SET_VERSION, (newVersion,), {}, callback or _nobody)
+        self.__host.call(SET_VERSION, (newVersion,), {}, self.__on_done(callback))
 
     # --- status and membership
 
@@ -443,7 +446,7 @@ class SyncObj(metaclass=_StartAfterInit):
         if not self.conf.dynamicMembershipChange:
             raise SyncObjException("dynamicMembershipChange is disabled")
         address = _address(node)
-        self.__host.change_members(lambda store: change(store, address), callback or _nobody)
+        self.__host.change_members(lambda store: change(store, address), self.__on_done(callback))
 
     @property
     def hasQuorum(self) -> bool:

@@ -109,13 +109,16 @@ def test_a_tick_that_raises_does_not_end_the_program(start: Start) -> None:
     assert program.call(sync=True) == 1
 
 
-def test_ctrl_c_reaches_the_program(start: Start) -> None:
+def test_ctrl_c_reaches_the_program_and_spares_the_member(start: Start) -> None:
+    handler = signal.getsignal(signal.SIGINT)
     program = start(kind=Seen, autoTick=False)
     tick_until(program, program.isReady)
-    signal.raise_signal(signal.SIGINT)
+    assert signal.getsignal(signal.SIGINT) is handler
+    program.call(callback=lambda result, reason: signal.raise_signal(signal.SIGINT))
     with pytest.raises(KeyboardInterrupt):
         tick_until(program, lambda: False)
-    assert not program.isReady()
+    program.call()
+    tick_until(program, lambda: program.calls == 2)
 
 
 def test_signals_of_an_asyncio_program_reach_it(start: Start) -> None:

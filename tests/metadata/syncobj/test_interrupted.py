@@ -1,0 +1,116 @@
+"""What the exception of a signal handler does to replicated methods, and to their callers."""
+
+from __future__ import annotations
+
+import sys
+import time
+from itertools import count
+
+import pytest
+
+from metadata.syncobj import FAIL_REASON, SyncObj, SyncObjException, replicated
+from metadata.syncobj.objects import OUT_OF_MEMORY
+from tests.metadata.syncobj.conftest import PATIENCE_S
+from tests.raftlog.signals import LineInterrupter, TimeLimit, raise_in_handler
+
+STEPS = []
+"""The next call runs these in its middle."""
+
+
+class Twins(SyncObj):
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.first = 0
+        self.second = 0
+
+    @replicated
+    def count(self):
+        self.first += 1
+        if STEPS:
+            STEPS.pop()()
+        self.second += 1
+
+
+def tick_until(program, condition):
+    end = time.monotonic() + PATIENCE_S
+    while not condition():
+        assert time.monotonic() < end
+        program.doTick(0.05)
+
+
+def answer_of(program):
+    answers = []
+    program.count(callback=lambda *answer: answers.append(answer))
+    tick_until(program, lambda: answers)
+    return answers[0]
+
+
+def replace_the_exception(error):
+    try:
+        raise_in_handler(error)
+    except BaseException:
+        raise KeyError from None
+
+
+@pytest.mark.parametrize("interrupt", [raise_in_handler, replace_the_exception])
+@pytest.mark.parametrize("kind", [SystemExit, KeyboardInterrupt, TimeLimit, TimeoutError])
+def test_an_interrupted_method_stops_the_member_and_runs_at_the_next_start(start, kind, interrupt):
+    program = start(kind=Twins, autoTick=False)
+    tick_until(program, program.isReady)
+    answers = []
+    STEPS.append(lambda: interrupt(kind()))
+    program.count(callback=lambda *answer: answers.append(answer))
+    with pytest.raises(kind):
+        tick_until(program, lambda: answers)
+    assert not program.isReady()
+    tick_until(program, lambda: answers)
+    assert answers == [(None, FAIL_REASON.UNKNOWN_OUTCOME)]
+    assert answer_of(program) == (None, FAIL_REASON.REQUEST_DENIED)
+    assert (program.first, program.second) == (1, 0)
+
+    program = start(kind=Twins)
+    assert (program.first, program.second) == (1, 1)
+
+
+def test_a_method_s_own_exit_is_its_result_even_while_the_program_handles_a_signal(start):
+    program = start(kind=Twins, autoTick=False)
+    STEPS.append(sys.exit)
+    try:
+        raise_in_handler(TimeLimit())
+    except TimeLimit:
+        result, reason = answer_of(program)
+    assert (type(result), reason) == (SyncObjException, FAIL_REASON.REQUEST_DENIED)
+    assert answer_of(program) == (None, FAIL_REASON.SUCCESS)
+
+
+def test_a_method_s_memory_error_is_its_result_and_is_logged(start, logged):
+    program = start(kind=Twins)
+    STEPS.append(lambda: bytes(2**60))
+    with pytest.raises(MemoryError):
+        program.count(sync=True)
+    assert logged(OUT_OF_MEMORY)
+    program.count(sync=True)
+
+
+def test_a_callback_may_destroy_the_member(start):
+    program = start(kind=Twins, autoTick=False)
+    tick_until(program, program.isReady)
+    program.count(callback=lambda *answer: program.destroy())
+    tick_until(program, lambda: not program.isReady())
+
+
+def test_calls_go_on_after_an_exception_at_any_line_of_a_call(start):
+    program = start(kind=Twins)
+    for line in count():
+        interrupter = LineInterrupter([line], lambda frame: TimeLimit())
+        interrupter.is_armed = True
+        sys.settrace(interrupter.trace)
+        try:
+            program.count()
+            break
+        except TimeLimit:
+            pass
+        finally:
+            sys.settrace(None)
+        program.count(sync=True, timeout=PATIENCE_S)
+    assert line > 10
