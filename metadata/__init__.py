@@ -176,4 +176,5 @@ if not TYPE_CHECKING:
     _FORMER = f"{__name__}.former_names"  # of the broker, so not in the wheel of the store
     _homes = import_module(_FORMER).HOMES if find_spec(_FORMER) else {}
     __getattr__ = with_former(__name__, _homes, _find_or_import)
+    __dir__ = [*__all__, "__version__"].copy  # without the deprecated names
     __all__ += [*_homes]  # noqa: PLE0604

@@ -21,13 +21,16 @@ from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
 from functools import partial, wraps
 from inspect import iscoroutine
+from itertools import filterfalse
+from operator import methodcaller
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar, Unpack
 
 from metadata.host import client, on_failure, opening
 from metadata.host import store as on_trio
-from metadata.host.blocks import async_block
+from metadata.host.blocks import async_block, async_holding_block
 from metadata.host.locks import Leadership
 from metadata.host.options import ConnectOptions, OpenOptions, WatchOptions
+from metadata.host.statements import Statement
 from metadata.host.threads import EventReader, HeldBlock, Opener, StoreThread
 from metadata.store.errors import Closed, StoreError
 from metadata.store.values import Event, Key
@@ -127,7 +130,7 @@ async def _opened(opener: Opener) -> AsyncIterator[Store]:
         thread.stop()
         try:
             if thread.is_running:
-                await asyncio.wrap_future(thread.ended)
+                await _shielded(thread.ended)
         finally:
             thread.close()  # this only waits if the task was cancelled once more
 
@@ -147,7 +150,7 @@ async def _wait_until_open(thread: StoreThread) -> None:
 
     timer = loop.call_later(SIGNAL_CHECK_S, wake)
     try:
-        await asyncio.wrap_future(thread.opened)
+        await _shielded(thread.opened)
     finally:
         timer.cancel()
 
@@ -159,7 +162,10 @@ def _call(
     async def call(self: Store, /, *arguments: P.args, **options: P.kwargs) -> T:
         work = self.thread.call(method, *arguments, **options)
         try:
-            return await asyncio.wrap_future(work)
+            return await _shielded(work)
+        except asyncio.CancelledError:
+            work.cancel()  # if it has not begun
+            raise
         finally:
             self.thread.abandon(work)
 
@@ -169,12 +175,27 @@ def _call(
 async def _shielded(work: Future[T]) -> T:
     """Wait for work of the store's thread that goes on if the caller is cancelled.
 
-    With `asyncio.shield`, asyncio would log the work's later failure as an error.
+    `asyncio.wrap_future` would run Python code in a callback of the loop. If a signal handler
+    raised there, asyncio would only log its exception, and the caller would wait for ever. So this
+    callback consists of built-in functions, in which no handler runs.
     """
-    done = Future[None]()
-    done.set_running_or_notify_cancel()
-    work.add_done_callback(lambda _: done.set_result(None))
-    await asyncio.wrap_future(done)
+    loop = asyncio.get_running_loop()
+    waiter = loop.create_future()
+    unless_cancelled = filterfalse(methodcaller("done"), [waiter])
+    waking = map(methodcaller("set_result", None), unless_cancelled)
+
+    def wake(work: Future[T]) -> None:
+        try:
+            loop.call_soon_threadsafe(list, waking)
+        except RuntimeError:
+            if not loop.is_closed():
+                raise
+
+    if work.done():  # `add_done_callback` would call `wake` here, and swallow its exceptions.
+        wake(work)
+    else:
+        work.add_done_callback(wake)
+    await waiter
     return work.result()
 
 
@@ -219,7 +240,7 @@ async def _inside(
     asyncio, and exit it afterwards. If the program's own code raises an exception, that one is
     raised instead of LeaseLost."""
     try:
-        yield await asyncio.wrap_future(holding.entered)
+        yield await _shielded(holding.entered)
     except BaseException as error:
         is_lost = withdraw() and isinstance(error, asyncio.CancelledError)
         with nullcontext() if is_lost else suppress(StoreError):
@@ -233,14 +254,24 @@ def _block(
     method: Callable[Concatenate[on_trio.Store, P], AbstractAsyncContextManager[T]],
 ) -> Callable[Concatenate[Store, P], AbstractAsyncContextManager[T]]:
     @asynccontextmanager
-    async def hold(self: Store, /, *arguments: P.args, **options: P.kwargs) -> AsyncIterator[T]:
+    async def hold(
+        self: Store, statement: Statement, /, *arguments: P.args, **options: P.kwargs
+    ) -> AsyncIterator[T]:
         wanted, cancellation = method(self.thread.store, *arguments, **options), _Cancellation()
-        holding = HeldBlock(self.thread, wanted, cancellation.request)
+        holding = HeldBlock(self.thread, wanted, cancellation.request, statement)
         async with _inside(holding, cancellation.withdraw) as held:
             own: Any = Leadership(self, held) if isinstance(held, Leadership) else held
             yield own
 
-    return wraps(method)(async_block(hold))
+    @wraps(method)
+    def make(
+        self: Store, /, *arguments: P.args, **options: P.kwargs
+    ) -> AbstractAsyncContextManager[T]:
+        return async_holding_block(
+            method.__name__, lambda statement: hold(self, statement, *arguments, **options)
+        )
+
+    return make
 
 
 class Store:

@@ -17,7 +17,6 @@ from __future__ import annotations
 import os
 import threading
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from concurrent.futures import wait
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager
 from functools import partial, wraps
 from types import TracebackType
@@ -25,11 +24,12 @@ from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, ParamSpec, T
 
 from metadata.host import client, locks, on_failure, opening
 from metadata.host import store as on_trio
-from metadata.host.blocks import block
+from metadata.host.blocks import block, holding_block
 from metadata.host.leaders import ElectedLeaders
 from metadata.host.leases import Lease
 from metadata.host.locks import Leadership
 from metadata.host.options import ConnectOptions, OpenOptions, ViewOptions, WatchOptions
+from metadata.host.statements import Statement
 from metadata.host.threads import EventReader, HeldBlock, Opener, StoreThread, ThreadWork
 from metadata.host.views import View
 from metadata.store.arguments import wait_s, wrong_type
@@ -176,17 +176,27 @@ def _block(
     method: Callable[Concatenate[on_trio.Store, P], AbstractAsyncContextManager[T]],
 ) -> Callable[Concatenate[Store, P], AbstractContextManager[Held[T]]]:
     @contextmanager
-    def hold(self: Store, /, *arguments: P.args, **options: P.kwargs) -> Iterator[Held[T]]:
+    def hold(
+        self: Store, statement: Statement, /, *arguments: P.args, **options: P.kwargs
+    ) -> Iterator[Held[T]]:
         held = Held[T]()
         wanted = method(self.thread.store, *arguments, **options)
-        holding = HeldBlock(self.thread, wanted, lambda: held.lose(self.thread.failure))
+        holding = HeldBlock(self.thread, wanted, lambda: held.lose(self.thread.failure), statement)
         with _left(holding):
             held.it = holding.entered.result()
             if isinstance(held.it, Leadership):
                 vars(held)["proclaim"] = partial(_proclaim, self.thread, held.it)
             yield held
 
-    return wraps(method)(block(hold))
+    @wraps(method)
+    def make(
+        self: Store, /, *arguments: P.args, **options: P.kwargs
+    ) -> AbstractContextManager[Held[T]]:
+        return holding_block(
+            method.__name__, lambda statement: hold(self, statement, *arguments, **options)
+        )
+
+    return make
 
 
 class Store:
@@ -196,7 +206,7 @@ class Store:
         self.thread = thread = StoreThread(opener, start=False)
         try:
             with thread.opening():
-                while not wait([thread.opened], CANCEL_CHECK_S).done:
+                while not thread.opened.wait(CANCEL_CHECK_S):
                     if cancel is not None and cancel.is_set():
                         thread.stop()
                 thread.opened.result()
@@ -318,7 +328,7 @@ class Events:
 
     def __next__(self) -> Event:
         asked = self._following.ask()
-        if self._timeout is not None and not wait([asked], self._timeout).done:
+        if not asked.wait(self._timeout):
             raise TimeoutError(f"no event within {self._timeout:g} s")
         event = asked.result()
         self._following.taken()

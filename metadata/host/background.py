@@ -5,12 +5,14 @@ Unlike a trio nursery, it does not wrap the body's exceptions in exception group
 
 from __future__ import annotations
 
+import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 
 import trio
 
 from metadata.store.errors import Closed
+from raftlog.host.faults import program_exception
 
 
 class _Background:
@@ -24,8 +26,9 @@ class _Background:
         self.failure: Exception | None = None
         """The error that ended the tasks. An exception during their start is kept unchanged, and a
         later failure of a task is wrapped in Closed."""
-        self.exit: SystemExit | None = None
-        """The `sys.exit` of a signal handler that has interrupted one of the tasks."""
+        self.interruption: BaseException | None = None
+        """The program's own exception, if that has ended the tasks. A signal handler runs in
+        whichever task the signal interrupts."""
         self.nursery: trio.Nursery
         self.scope = trio.CancelScope()
         """Cancelling this scope stops the background tasks. It is created before their nursery,
@@ -34,23 +37,42 @@ class _Background:
         self.block = trio.CancelScope()
 
     async def run(self) -> None:
+        """Run the tasks, and tell the block when they have ended.
+
+        This is a system task, whose exceptions trio reports as internal errors. So a signal that
+        interrupts the telling is caught too.
+        """
+        earlier = sys.exception()
         try:
-            with self.scope:
-                async with trio.open_nursery() as self.nursery:
-                    await self._begin(self.nursery)
-                    self.begun.set()
-                    await trio.sleep_forever()
-        except Exception as error:
-            self._fail(_only(error))
+            try:
+                with self.scope:
+                    async with trio.open_nursery() as self.nursery:
+                        await self._begin(self.nursery)
+                        self.begun.set()
+                        await trio.sleep_forever()
+            except BaseException as error:
+                self._ended_by(error, earlier)
+            self._tell_block()
         except BaseException as error:
-            self.exit = _exit_in(error)
-            if self.exit is None:
-                raise
-            self._fail(Closed("the store has ended: the program has called sys.exit"))
-        finally:
-            self.begun.set()
-            self.ended.set()
-            self.block.cancel()
+            try:
+                self._ended_by(error, earlier)
+            finally:
+                self._tell_block()
+
+    def _ended_by(self, error: BaseException, earlier: BaseException | None) -> None:
+        self.interruption = program_exception(error, earlier)
+        if self.interruption is not None:
+            name = type(self.interruption).__name__
+            self._fail(Closed(f"the store has ended: the program's {name} has interrupted it"))
+        elif isinstance(error, Exception):
+            self._fail(_only(error))
+        else:
+            raise error
+
+    def _tell_block(self) -> None:
+        self.begun.set()
+        self.ended.set()
+        self.block.cancel()
 
     def _fail(self, error: Exception) -> None:
         self.failure = error
@@ -78,8 +100,8 @@ async def background(
     """Run the `with` block once `begin` has started its tasks, and cancel them when it ends.
 
     Exceptions of `begin` are raised unchanged. If a task fails later, the block is cancelled, and
-    the failure is raised as a Closed. `on_failure` gets that error at once. A task's SystemExit
-    is raised itself, because trio would report it as an internal error.
+    the failure is raised as a Closed. `on_failure` gets that error at once. The exception of a
+    signal handler that has interrupted a task is raised itself, and so is SystemExit.
     """
     tasks = _Background(begin, on_failure)
     trio.lowlevel.spawn_system_task(tasks.run)
@@ -92,8 +114,8 @@ async def background(
     finally:
         failure = tasks.failed()
         await tasks.end()
-        if tasks.exit is not None:
-            raise tasks.exit from None
+        if tasks.interruption is not None:
+            raise tasks.interruption from None
     if failure is not None:
         raise failure
 
@@ -113,12 +135,6 @@ def _text(failure: BaseException) -> str:
     cause = failure.__cause__
     text = str(failure) or type(failure).__name__
     return text if cause is None or str(cause) in text else f"{text}: {_text(cause)}"
-
-
-def _exit_in(error: BaseException) -> SystemExit | None:
-    if isinstance(error, BaseExceptionGroup):
-        return next(filter(None, map(_exit_in, error.exceptions)), None)
-    return error if isinstance(error, SystemExit) else None
 
 
 def _only(error: Exception) -> Exception:

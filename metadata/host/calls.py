@@ -10,6 +10,7 @@ from typing import Any
 from trio.lowlevel import Abort, Task, checkpoint, current_task, reschedule, wait_task_rescheduled
 
 from metadata.store.errors import Closed, Unavailable
+from raftlog.engine.callbacks import changes_of
 from raftlog.seams import Reactor
 
 
@@ -64,14 +65,16 @@ class AwaitedCalls:
             if call.error is not None:
                 raise call.error
             return True
-        self.check_open()
+        if self._error is not None or self.outage:
+            self.check_open()
         self._open[call] = due_us = self._reactor.now_us() + self._timeout_us
-        if not self._has_timer:
-            self._expire_at(due_us)
-        call.task = current_task()
         try:
+            if not self._has_timer:
+                self._expire_at(due_us)
+            call.task = current_task()
             await wait_task_rescheduled(call.abort)
         finally:
+            call.task = None  # A signal handler may have raised before the task fell asleep.
             call.ended = True
             del self._open[call]
         if call.error is not None:
@@ -79,8 +82,9 @@ class AwaitedCalls:
         return call.told
 
     def _expire_at(self, due_us: int) -> None:
-        self._has_timer = True
-        self._reactor.call_at(due_us, self._expire)
+        with changes_of(self._reactor):
+            self._reactor.call_at(due_us, self._expire)
+            self._has_timer = True
 
     def _expire(self) -> None:
         self._has_timer = False

@@ -15,6 +15,7 @@ from typing import Any, Final, Protocol
 
 import trio
 
+from metadata.host.statements import Statement
 from metadata.store.errors import LeaseLost, LeaseNotFound, OutcomeUnknown, StoreError, Unavailable
 from metadata.store.operations import Grant, Operation, Revoke
 from raftlog.backoff import Backoff
@@ -96,20 +97,27 @@ class Lease:
         if self.is_held:
             self._loss, self._until = reason, -inf
 
+    def _abandon(self) -> None:
+        """End the lease without ever cancelling its scope, in which its holder's task may have been
+        left although the block has ended."""
+        self._end(f"the block of lease {self.id} has ended")
+        self._scope.deadline = inf
+        self._scope = trio.CancelScope()
+
     def _lose(self, reason: str) -> None:
         self._end(reason)
         self._scope.cancel()
 
 
 @asynccontextmanager
-async def keep(store: LeaseStore, ttl: int) -> AsyncIterator[Lease]:
+async def keep(store: LeaseStore, ttl: int, statement: Statement) -> AsyncIterator[Lease]:
     with trio.CancelScope() as scope:
         lease = Lease(ttl, scope)
         since = trio.current_time()
         await store._write(Grant(lease.id, ttl))
         lease.prove(since)
         keeper = trio.CancelScope()
-        store.nursery.start_soon(_keep_alive, store, lease, since, keeper)
+        store.nursery.start_soon(_keep_alive, store, lease, since, keeper, statement)
         try:
             yield lease
             lease.check()  # A block that did not await has not been cancelled.
@@ -122,13 +130,17 @@ async def keep(store: LeaseStore, ttl: int) -> AsyncIterator[Lease]:
 
 
 async def _keep_alive(
-    store: LeaseStore, lease: Lease, since: float, keeper: trio.CancelScope
+    store: LeaseStore, lease: Lease, since: float, keeper: trio.CancelScope, statement: Statement
 ) -> None:
     try:
         with keeper, store._keeping(lease.ttl):
             while True:
                 await trio.sleep_until(since + lease.ttl / KEEP_ALIVES)
                 if not lease.is_held:
+                    return
+                if statement.has_ended:  # A signal handler's exception has skipped the cleanup.
+                    lease._abandon()
+                    store.nursery.start_soon(_keep_revoking, store, lease)
                     return
                 since = await _renew(store, lease) or since
     finally:

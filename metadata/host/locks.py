@@ -19,6 +19,7 @@ import trio
 from metadata.host.events import Events
 from metadata.host.leases import Lease, LeaseStore, keep
 from metadata.host.releases import Releases
+from metadata.host.statements import Statement
 from metadata.store.errors import Compacted, InvalidRequest, LeaseLost, Locked, StoreError
 from metadata.store.locks import before, key_of
 from metadata.store.operations import EQUAL, Compare, Put, Range
@@ -98,22 +99,24 @@ class Leadership(Held):
 
 
 @asynccontextmanager
-async def lock(store: LockStore, name: str, ttl: int, wait: float | None) -> AsyncIterator[Held]:
-    async with _held(store, name, b"", ttl, wait) as held:
+async def lock(
+    store: LockStore, name: str, ttl: int, wait: float | None, statement: Statement
+) -> AsyncIterator[Held]:
+    async with _held(store, name, b"", ttl, wait, statement) as held:
         yield held
 
 
 @asynccontextmanager
 async def elect(
-    store: LockStore, name: str, value: bytes, ttl: int, wait: float | None
+    store: LockStore, name: str, value: bytes, ttl: int, wait: float | None, statement: Statement
 ) -> AsyncIterator[Leadership]:
-    async with _held(store, name, value, ttl, wait) as held:
+    async with _held(store, name, value, ttl, wait, statement) as held:
         yield Leadership(store, held)
 
 
 @asynccontextmanager
 async def _held(
-    store: LockStore, name: str, value: bytes, ttl: int, wait: float | None
+    store: LockStore, name: str, value: bytes, ttl: int, wait: float | None, statement: Statement
 ) -> AsyncIterator[Held]:
     until = trio.current_time() + (inf if wait is None else wait)
     own = ""
@@ -123,7 +126,7 @@ async def _held(
             log.warning("a lock waits for its own holder, perhaps for ever", reason=own)
     if wait == 0 and await store.leader(name):
         raise Locked(own or f"somebody else holds {name!r}")  # saves three writes
-    async with keep(store, ttl) as lease:
+    async with keep(store, ttl, statement) as lease:
         key = key_of(name.encode(), lease.id)
         token, _ = await store._write(Put(key, value, lease.id))
         if not await _turn(store, name.encode(), token, until):

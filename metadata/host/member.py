@@ -28,6 +28,7 @@ from metadata.store.tls import Tls
 from metadata.store.values import MemberStatus, Status
 from metadata.store.watchers import Changes, Watcher, check_watchable
 from raftlog.addresses import join, split
+from raftlog.engine.callbacks import changes_of
 from raftlog.errors import CannotSave, Misconfigured
 from raftlog.host import RaftHost
 from raftlog.host.reactor import Wake
@@ -67,6 +68,8 @@ class LocalStore(Store):
     ) -> None:
         """`host` and `protection` are needed for `serve_etcd`."""
         self.member = member
+        self._changes = changes_of(member.reactor)
+        """Encloses each call into the member, because these run in the program's own tasks."""
         self._host = host
         self._protection = protection or Protection()
         self.nursery = nursery
@@ -82,6 +85,7 @@ class LocalStore(Store):
     async def _attach(self, member: StoreMember, host: RaftHost, tasks: trio.Nursery) -> None:
         """Serve calls, ports and watches with a member that has just opened the directory."""
         self.member, self._host, self._member_tasks = member, host, tasks
+        self._changes = changes_of(member.reactor)
         for open_port in self._ports:
             await open_port()
         self._calls.resume(member.reactor)
@@ -160,24 +164,29 @@ class LocalStore(Store):
         await trio.lowlevel.checkpoint()
         self._calls.check_open()
 
+    @trio.lowlevel.enable_ki_protection
     async def _current(self) -> None:
         self._calls.check_open()
         call = AwaitedCall()
-        self.member.reads.confirm(call)
+        with self._changes:
+            self.member.reads.confirm(call)
         told = False
         try:
             told = await self._calls.wait(call)
         finally:
             if not told:
-                self.member.reads.forget(call)
+                with self._changes:
+                    self.member.reads.forget(call)
         if not told:
             raise Unavailable(self._late("the read was not confirmed"))
 
     def _submit(self, operation: Operation, call: AwaitedCall) -> None:
-        self.member.write(operation, call)
+        with self._changes:
+            self.member.write(operation, call)
 
     def _give_up(self, call: AwaitedCall) -> bool:
-        return self.member.session.give_up(call)
+        with self._changes:
+            return self.member.session.give_up(call)
 
     def _late(self, what: str) -> str:
         if self._calls.outage:
@@ -226,7 +235,9 @@ class LocalStore(Store):
         with trio.move_on_after(self._timeout_s):
             while True:
                 self._calls.check_open()
-                ask(call := AwaitedCall())
+                call = AwaitedCall()
+                with self._changes:
+                    ask(call)
                 if await self._calls.wait(call) and call.value is not None:
                     return call.value
                 await trio.sleep(RETRY_S)
@@ -246,8 +257,9 @@ class LocalStore(Store):
         woken, member, seen = Wake(), self.member, after
 
         def add() -> Watcher:
-            added = member.watchers.add(key, end, seen, woken.set)
-            member.watchers.report_progress(added)
+            with self._changes:
+                added = member.watchers.add(key, end, seen, woken.set)
+                member.watchers.report_progress(added)
             return added
 
         watcher = add()
@@ -269,4 +281,5 @@ class LocalStore(Store):
             yield Events(fetch, after, woken.set)
         finally:
             self._watches.remove(woken)
-            member.watchers.remove(watcher)
+            with self._changes:
+                member.watchers.remove(watcher)

@@ -25,6 +25,7 @@ import trio
 from metadata.store.arguments import wrong_type
 from metadata.store.errors import Closed
 from raftlog import log_writer
+from raftlog.interruptions import raise_if_from_signal, signal_exception
 from raftlog.logs import get_logger
 
 log = get_logger()
@@ -44,7 +45,8 @@ def guarded(on_exit: Callable[[SystemExit], object]) -> Iterator[None]:
         yield
     except SystemExit as request:
         on_exit(request)
-    except Exception:
+    except Exception as error:
+        raise_if_from_signal(error)
         log.exception("the store's on_failure has failed")
 
 
@@ -67,13 +69,17 @@ async def on_trio(callback: OnFailure | None) -> AsyncIterator[OnFailure]:
                 finished = trio.Event()
                 trio.lowlevel.spawn_system_task(finish, rest, finished, context=context)
 
+    is_interrupted = False
     try:
         yield start
+    except BaseException as error:
+        is_interrupted = signal_exception(error) is not None
+        raise
     finally:
         if finished is not None:
             with trio.move_on_after(FINISH_S, shield=True):
                 await finished.wait()
-        if exits:
+        if exits and not is_interrupted:  # The exit code of the program's own handler goes first.
             raise exits[0]
 
 

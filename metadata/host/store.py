@@ -19,7 +19,7 @@ from typing import Any, Final
 import trio
 
 from metadata.host.auth import AuthMethods
-from metadata.host.blocks import async_block
+from metadata.host.blocks import async_block, async_holding_block
 from metadata.host.calls import AwaitedCall, AwaitedCalls
 from metadata.host.events import Events
 from metadata.host.leaders import ElectedLeaders, leader_of, observe
@@ -265,7 +265,6 @@ class Store(AuthMethods):
 
     # --- leases, locks and elections
 
-    @async_block
     def lease(self, ttl: int) -> AbstractAsyncContextManager[Lease]:
         """Grant a lease of `ttl` seconds, and keep it alive while the `with` block runs. Its keys
         are deleted when it ends.
@@ -274,9 +273,8 @@ class Store(AuthMethods):
         is raised. Entering the block raises the errors of `grant`. Leaving it waits at most a
         second for the revocation, which then goes on in the background while the store is open.
         """
-        return keep(self, _ttl(ttl))
+        return async_holding_block("lease", partial(keep, self, _ttl(ttl)))
 
-    @async_block
     def lock(
         self, name: str, *, ttl: int = 10, wait: float | None = None
     ) -> AbstractAsyncContextManager[Held]:
@@ -291,17 +289,16 @@ class Store(AuthMethods):
         LeaseLost is raised. The lock uses keys below `name`/, so the name must not be a prefix of
         other keys.
         """
-        return lock(self, _lock_name(name), _ttl(ttl), arguments.wait_s("wait", wait))
+        make = partial(lock, self, _lock_name(name), _ttl(ttl), arguments.wait_s("wait", wait))
+        return async_holding_block("lock", make)
 
-    @async_block
     def elect(
         self, name: str, value: Key = b"", *, ttl: int = 10, wait: float | None = None
     ) -> AbstractAsyncContextManager[Leadership]:
         """Wait to become the leader of `name`, and lead while the `with` block runs. Others can
         read `value` with `leader`. In all else, an election works like a `lock`."""
-        return elect(
-            self, _lock_name(name), as_bytes(value), _ttl(ttl), arguments.wait_s("wait", wait)
-        )
+        checked = _lock_name(name), as_bytes(value), _ttl(ttl), arguments.wait_s("wait", wait)
+        return async_holding_block("elect", partial(elect, self, *checked))
 
     async def leader(self, name: str) -> KeyValue | None:
         """Return the key of the leader or lock holder of `name`, or None if there is none. Its
@@ -456,6 +453,7 @@ class Store(AuthMethods):
         `max_age_ms` is the staleness that the caller accepts: 0 for none, and None for any.
         """
 
+    @trio.lowlevel.enable_ki_protection  # Ctrl-C waits for the checkpoint, and spares the member.
     async def _write(self, operation: Operation) -> tuple[int, Any]:
         """Apply a write, and return the revision and the operation's answer."""
         self._calls.check_open()

@@ -8,7 +8,7 @@ import sys
 import threading
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Future
-from contextlib import AbstractAsyncContextManager, contextmanager
+from contextlib import AbstractAsyncContextManager, contextmanager, nullcontext
 from copy import copy
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
@@ -16,10 +16,12 @@ import trio
 
 from metadata.host.background import closed_by
 from metadata.host.events import Events
+from metadata.host.futures import SignalSafeFuture, running_future
 from metadata.host.green_threads import refuse_green_threads
 from metadata.host.member import LocalStore
 from metadata.host.releases import outer_caller
 from metadata.host.signals import on_termination
+from metadata.host.statements import Statement
 from metadata.host.store import Store
 from metadata.store.errors import Closed
 from metadata.store.values import Event
@@ -31,9 +33,12 @@ Opener = Callable[[], AbstractAsyncContextManager[Store]]
 LEAVE_S: Final = 1.0
 """A holder that has lost its lease gets this long to leave its `with` block before the lease is
 revoked."""
+SWEEP_S: Final = 0.25
+"""How often the store's thread looks for held blocks whose `with` statement has ended. It is well
+below the shortest lease."""
 
 
-class ThreadWork(Future[T]):
+class ThreadWork(SignalSafeFuture[T]):
     """The result of a task in the store's thread. `StoreThread.abandon` cancels the task."""
 
     def __init__(self) -> None:
@@ -53,10 +58,10 @@ class StoreThread:
         refuse_green_threads()
         self._opener = opener
         self._process = os.getpid()
-        self.opened: Future[None] = _running()
+        self.opened: SignalSafeFuture[None] = running_future()
         """Done when the store is open. It raises the error of opening, or Closed if the thread is
         stopped first."""
-        self.ended: Future[None] = _running()
+        self.ended: SignalSafeFuture[None] = running_future()
         self.store: Store
         self._token: trio.lowlevel.TrioToken | None = None
         self._scope: trio.CancelScope
@@ -68,6 +73,8 @@ class StoreThread:
         still be revoked."""
         self._stopped = ""
         """The reason that was given to `stop`, or "" before that."""
+        self._held: set[HeldBlock] = set()
+        self._is_sweeping = False
         self._thread = threading.Thread(target=self._run, name="store", daemon=True)
         if start:
             self._thread.start()
@@ -99,6 +106,25 @@ class StoreThread:
                 await trio.lowlevel.checkpoint_if_cancelled()
                 self.opened.set_result(None)
                 await trio.sleep_forever()
+
+    @contextmanager
+    def watching(self, block: HeldBlock) -> Iterator[None]:
+        """In the store's thread: end `block` if the program leaves it without saying so."""
+        self._held.add(block)
+        try:
+            if not self._is_sweeping:
+                self._is_sweeping = True
+                self._nursery.start_soon(self._sweep)
+            yield
+        finally:
+            self._held.remove(block)
+
+    async def _sweep(self) -> None:
+        while self._held:
+            await trio.sleep(SWEEP_S)
+            for block in self._held:
+                block.end_if_abandoned()
+        self._is_sweeping = False
 
     @contextmanager
     def opening(self) -> Iterator[None]:
@@ -225,11 +251,12 @@ class StoreThread:
 
     def close(self) -> None:
         """Stop gracefully, and wait until the thread has ended."""
-        atexit.unregister(self.close)
         if not self.forked:
             self.stop()
             if self.is_running and not self.is_current:
+                self.ended.wait()  # An interrupted `join` takes the thread for ended.
                 self._thread.join()
+        atexit.unregister(self.close)
 
 
 def _task_or_thread() -> object:
@@ -239,14 +266,6 @@ def _task_or_thread() -> object:
         return sys.modules["asyncio"].current_task() or threading.current_thread()
     except (KeyError, AttributeError, RuntimeError):
         return threading.current_thread()
-
-
-def _running() -> Future[Any]:
-    """Create a `concurrent.futures.Future` that is already marked as running, so that a waiter who
-    gives up cannot cancel it."""
-    future = Future[Any]()
-    future.set_running_or_notify_cancel()
-    return future
 
 
 class HeldBlock:
@@ -261,11 +280,17 @@ class HeldBlock:
         thread: StoreThread,
         block: AbstractAsyncContextManager[Any],
         on_lost: Callable[[], object],
+        statement: Statement | None = None,
     ) -> None:
         """Start a task in the store's thread that enters the context manager `block`, such as a
         lock. `on_lost` is called in that thread if the context ends before `leave` is called, for
-        example because its lease is lost."""
-        self.entered: Future[Any] = _running()
+        example because its lease is lost.
+
+        The block is also left once the program's `statement` has ended, because the exception of a
+        signal handler may keep the program's thread from calling `leave`.
+        """
+        self.entered: Future[Any] = running_future()
+        self._statement = statement
         self._thread = thread
         self._block = block
         self._on_lost = on_lost
@@ -279,7 +304,8 @@ class HeldBlock:
 
     async def _hold(self) -> None:
         try:
-            with self._scope:
+            watching = nullcontext() if self._statement is None else self._thread.watching(self)
+            with self._scope, watching:
                 async with self._block as held, trio.open_nursery() as self.nursery:
                     self._scope = self.nursery.cancel_scope
                     self.entered.set_result(held)
@@ -313,17 +339,21 @@ class HeldBlock:
     def leave(self) -> Future[None]:
         """Leave the block, even while it is still being entered. The returned future has the
         block's exception, if any."""
-
-        def end() -> None:
-            self._left.set()
-            self._scope.cancel()
-
         # After a fork, the block goes on in the parent. The store's thread cannot wait for itself.
         if self._thread.forked or self._thread.is_current:
-            self._ended = _running()
+            self._ended = running_future()
             self._ended.set_result(None)
-        self._thread.soon(end)
+        self._thread.soon(self._end)
         return self._ended
+
+    def end_if_abandoned(self) -> None:
+        """In the store's thread: leave the block if the program's `with` statement has ended."""
+        if self._statement is not None and self._statement.has_ended:
+            self._end()
+
+    def _end(self) -> None:
+        self._left.set()
+        self._scope.cancel()
 
 
 class EventReader:
@@ -332,13 +362,13 @@ class EventReader:
     def __init__(self, thread: StoreThread, watch: AbstractAsyncContextManager[Events]) -> None:
         self._thread = thread
         self.holding = HeldBlock(thread, watch, lambda: None)
-        self._asked: Future[Event] | None = None
+        self._asked: ThreadWork[Event] | None = None
 
     @property
     def revision(self) -> int:
         return int(self.holding.entered.result().revision)
 
-    def ask(self) -> Future[Event]:
+    def ask(self) -> ThreadWork[Event]:
         """Return a future for the watch's next event. Repeated calls return the same future until
         the caller confirms the event with `taken`, so a caller that times out loses no event."""
         if self._asked is None:

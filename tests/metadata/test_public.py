@@ -16,6 +16,11 @@ def test_every_public_name_is_there(name: str) -> None:
     assert getattr(metadata, name).__name__
 
 
+def test_dir_lists_the_public_names() -> None:
+    assert {"open", "blocking", "Closed"} <= set(dir(metadata))
+    assert set(dir(metadata)) <= {*metadata.__all__, "__version__"}
+
+
 def test_importing_it_loads_neither_trio_nor_a_broker() -> None:
     heavy = ["trio", "asyncio", "partitions", "confluent_kafka", "msgspec", "metadata.settings"]
     code = f"import sys, metadata; print([name for name in {heavy} if name in sys.modules])"
