@@ -15,9 +15,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-import cbor2
-
 from raftlog.boundary import boundary_of
+from raftlog.cbor_encoding import encode_cbor
 from raftlog.cbor_schema import ANYTHING, CborSchema, Int, Maybe, SchemaError, Text, tuple_of
 from raftlog.errors import PeerFault
 from raftlog.logs import get_logger
@@ -146,7 +145,7 @@ class Rpc:
             )
             return
         number = self._next
-        body = cbor2.dumps([number, operation, arguments])
+        body = encode_cbor([number, operation, arguments])
         if fault := _too_large(body, counts_values=True):
             on_answer(RpcAnswer(error=INVALID_REQUEST, message=f"{operation}: {fault}"))
             return
@@ -237,7 +236,7 @@ class Rpc:
             may_wait = result.error is None and operation in self._unhurried
             send = self._send_later if may_wait else self._send
             try:
-                body = cbor2.dumps(fields)
+                body = encode_cbor(fields)
             except Exception as error:
                 contain_call(self._reactor, operation, error, answer)
                 return
@@ -323,7 +322,7 @@ def _too_large(body: bytes, *, counts_values: bool = False) -> str:
 
 def encode_notice(topic: str, body: Any) -> list[Buffer]:
     """Encode a notice, a message that gets no answer, as an application frame."""
-    return [bytes([NOTICE]), cbor2.dumps([topic, body])]
+    return [bytes([NOTICE]), encode_cbor([topic, body])]
 
 
 def contain_call(reactor: Reactor, operation: str, error: Exception, on_answer: OnAnswer) -> None:

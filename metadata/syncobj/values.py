@@ -13,6 +13,7 @@ from typing import Any, Final
 
 import cbor2
 
+from raftlog.cbor_encoding import ENCODERS
 from raftlog.untrusted_cbor import CborScan, InvalidCbor, decode_stored
 
 ITEMS_MAX: Final = 1024 * 1024
@@ -104,6 +105,7 @@ def _tag(number: int, content: Callable[[Any], object]) -> _Encoder:
 
 
 _ENCODERS: Final[dict[type[Any], _Encoder]] = {
+    **ENCODERS,
     tuple: _tag(_TUPLE, list),
     set: _tag(_SET, in_order),
     frozenset: _tag(_FROZENSET, in_order),

@@ -7,9 +7,11 @@ import sys
 from functools import partial
 from random import Random
 
+import cbor2
 import pytest
 
 from raftlog.boundary import Boundary
+from raftlog.cbor_encoding import encode_cbor
 from raftlog.errors import Interrupted
 from raftlog.interruptions import hidden_signal_exception, is_interruption, signal_exception
 from raftlog.testing.disk import VirtualDisk
@@ -90,6 +92,18 @@ def test_a_program_may_fail_by_itself_while_it_handles_a_signal():
 def test_the_boundary_does_not_keep_a_signal_from_the_program():
     with pytest.raises(TimeLimit):
         Boundary(lambda: 0).run("duty", run_handler, plain)
+
+
+def test_cbor_is_encoded_as_usual_but_without_python_code_that_a_signal_could_interrupt():
+    value = (2**70, -1, [True, None, 1.5, "é", (b"", [])], {"a": [1]})
+    events = []
+    sys.setprofile(lambda frame, event, argument: events.append(event))
+    try:
+        encoded = encode_cbor(value)
+    finally:
+        sys.setprofile(None)
+    assert "call" not in events
+    assert encoded == cbor2.dumps(value)
 
 
 def test_a_wal_writes_nothing_after_an_interrupted_write(monkeypatch):

@@ -17,8 +17,6 @@ from itertools import chain, islice
 from struct import Struct
 from typing import Any, Final, Protocol, TypeVar
 
-import cbor2
-
 from metadata.store import errors
 from metadata.store.auth.changes import (
     ACTOR_BYTES_MAX,
@@ -64,6 +62,7 @@ from metadata.store.state.members import MemberList
 from metadata.store.state.rows import KEY, VALUE, VERSION, Row
 from metadata.store.state.sessions import RANDOM_IDS, SessionTable, size
 from metadata.store.state.transactions import perform
+from raftlog.cbor_encoding import encode_cbor
 from raftlog.cbor_schema import ANYTHING, Int, SchemaError, tuple_of
 from raftlog.errors import CannotSave, CorruptLog
 from raftlog.types import Buffer, LogPosition
@@ -113,16 +112,16 @@ def encode_write(
     sender, whose permissions apply.
     """
     if actor is None:
-        return cbor2.dumps((session, number, arrived, encode(operation)))
-    return cbor2.dumps((session, number, arrived, encode(operation), actor))
+        return encode_cbor((session, number, arrived, encode(operation)))
+    return encode_cbor((session, number, arrived, encode(operation), actor))
 
 
 def with_actor(write: bytes, actor: Actor) -> bytes:
     """Return an encoded write with its sender (`actor`) appended, so that the write is checked
     against that sender's permissions when it is applied. The write must have been validated."""
     if not write.startswith(_FOUR):
-        write = cbor2.dumps(_stored(write))
-    return b"".join((_FIVE, memoryview(write)[1:], cbor2.dumps(actor)))
+        write = encode_cbor(_stored(write))
+    return b"".join((_FIVE, memoryview(write)[1:], encode_cbor(actor)))
 
 
 def refuse_if_large(size: int) -> None:
@@ -141,7 +140,7 @@ def refuse_invalid(operation: Operation) -> None:
     fields = as_lists(encode(operation))
     checked(fields)
     if type(operation) is Txn or level_of(operation) > LEVEL_MIN:  # the others are smaller
-        refuse_if_large(len(cbor2.dumps(fields)))
+        refuse_if_large(len(encode_cbor(fields)))
 
 
 def checked_write(write: Any, *, forwarded: bool = False) -> tuple[tuple[int, int], Operation]:
@@ -195,7 +194,7 @@ def encode_skip(revision: int, level: int) -> bytes:
     Only the store that runs inside Kafka brokers has such entries, from the cluster's feature level
     10 on.
     """
-    return bytes([level]) + cbor2.dumps(revision)
+    return bytes([level]) + encode_cbor(revision)
 
 
 def changes_auth(entry: Buffer) -> bool:
@@ -575,7 +574,7 @@ def _fitting_parts(table: int, items: list[Item]) -> list[bytes]:
 
 
 def _part(value: Any) -> bytes:
-    data = cbor2.dumps(value)
+    data = encode_cbor(value)
     return _LENGTH.pack(len(data)) + data
 
 
