@@ -198,6 +198,21 @@ def test_a_system_that_breaks_them(name: str, state: Callable[[], State], anomal
     assert anomaly in found
 
 
+@pytest.mark.parametrize(
+    "name", [name for name in WORKLOADS if hasattr(WORKLOADS[name], "next_read")]
+)
+def test_a_reader_only_reads_and_leaves_a_sound_system_valid(name):
+    workload, random, reader = WORKLOADS[name](), Random(1), 2 * CLIENTS
+    loop = Loop(workload, sound(name))
+    for _ in range(CALLS):
+        if wanted := workload.next_read(reader, random):
+            assert not expects_of(workload).written(*wanted)
+            loop._do(reader, wanted)
+        loop._do(0, workload.next(0, random))
+    assert any(op.process == reader and op.type == OK for op in loop.history)
+    assert judging.judge(loop.run(random), WORKLOADS[name]()).valid
+
+
 class FirstState:
     """Made of any sound system: after the first write, each operation finds the same state."""
 
