@@ -156,7 +156,7 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
 @client_config_option
 @start_timeout_option
 @time_limit_option(
-    help="Seconds of random faults. A first partition, and faults that chance left out, add to it."
+    help="Seconds of faults. A first partition, and faults that chance left out, add to it."
 )
 @click.option(
     "--each",
@@ -178,7 +178,8 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
     type=click.IntRange(1, 100),
     default=5,
     show_default=True,
-    help="Number of concurrent clients.",
+    help="Number of concurrent clients. Without this option, workloads of databases also get a "
+    "reader at each node, and spare writers during partitions.",
 )
 @click.option(
     "--rate",
@@ -339,7 +340,7 @@ def _named(anomalies: Mapping[str, int]) -> str:
 @machine_options
 @client_config_option
 @start_timeout_option
-@time_limit_option(help="Seconds of random faults in each run.")
+@time_limit_option(help="Seconds of faults in each run.")
 @click.option(
     "--seed", type=int, help="Seed of the first run; the others count up from it. [default: random]"
 )
