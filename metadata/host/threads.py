@@ -196,10 +196,10 @@ class StoreThread:
         caller = _task_or_thread()
 
         async def run() -> None:
-            if not future.set_running_or_notify_cancel():
-                return
-            outer_caller.set(caller)
             try:
+                if not future.set_running_or_notify_cancel():
+                    return
+                outer_caller.set(caller)
                 with future.scope:
                     future.set_result(await work())
                     return
@@ -217,6 +217,9 @@ class StoreThread:
             except RuntimeError:  # that nursery is closed
                 if future.set_running_or_notify_cancel():
                     future.set_exception(self.closed("the store or its block was closed"))
+            except MemoryError as error:
+                if future.set_running_or_notify_cancel():
+                    future.set_exception(error)
 
         if not self.soon(begin):
             raise self.closed("the store was closed")
