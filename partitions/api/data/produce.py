@@ -32,6 +32,7 @@ from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import RecordChecks, RecordsRefused
 from partitions.api.data.services import DataServices
 from partitions.api.data.transactional_batches import TransactionalBatches
+from partitions.api.data.unknown_producers import may_refuse
 from partitions.api.framework.context import Answer, CloseConnection, RequestContext, guarded
 from partitions.api.framework.gather import Gather, write_due_us
 from partitions.api.framework.leader_watch import LeaderWatch
@@ -402,7 +403,8 @@ class _Produce(Gather[schema.ProduceResponse]):
         is_admitted = True
         if header.base_sequence > 0 and self._acks != NONE:
             now_us = self._services.reactor.now_us()
-            is_admitted = self._services.unknown_producers.admits(replica.group, header, now_us)
+            if may_refuse(self._context.api_version, replica.took_over_us, now_us):
+                is_admitted = self._services.unknown_producers.admits(replica.group, header, now_us)
         if after_refused is not None:  # also at sequence 0, to which the numbers wrap
             raise _follows_refused(after_refused, header)
         if self.transactional is not None and header.transactional:

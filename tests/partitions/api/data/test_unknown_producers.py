@@ -4,7 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.api.data.unknown_producers import KEPT_US, REFUSALS_MAX, UnknownProducers
+from partitions.api.data.unknown_producers import (
+    AFTER_TAKEOVER_US,
+    KEPT_US,
+    REFUSALS_MAX,
+    UnknownProducers,
+)
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import parse_header
 from tests.partitions.api.client import Client
@@ -26,10 +31,10 @@ class Partition:
         self.replica = services.add_topic("t")[0]
         self.client = Client(services)
 
-    def send(self, *sequences, acks=-1):
+    def send(self, *sequences, acks=-1, version=9):
         """Pipeline these batches, and return their error codes."""
         for sequence in sequences:
-            self.client.send(0, 9, produce(("t", 0, of(sequence)), acks=acks))
+            self.client.send(0, version, produce(("t", 0, of(sequence)), acks=acks))
         self.replica.commit()
         parts = [body.responses[0].partition_responses[0] for _, body in self.client.receive()]
         return [ErrorCode(part.error_code) for part in parts]
@@ -83,6 +88,17 @@ def test_a_producer_that_cannot_hear_of_a_refusal_gets_none():
     partition = Partition()
     partition.send(57, acks=0)
     assert partition.stored == [57]
+
+
+@pytest.mark.parametrize(
+    ("leads_for_us", "code"),
+    [(None, NONE), (AFTER_TAKEOVER_US - 1, AGAIN), (AFTER_TAKEOVER_US, NONE)],
+)
+def test_the_version_of_kafkajs_is_only_refused_after_a_change_of_the_leader(leads_for_us, code):
+    partition = Partition()
+    if leads_for_us is not None:
+        partition.replica.took_over_us = partition.client.services.reactor.now_us() - leads_for_us
+    assert partition.send(57, version=7) == [code]
 
 
 def test_each_partition_refuses_once():
