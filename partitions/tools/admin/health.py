@@ -453,7 +453,7 @@ def _quorum_lost(
     reachable = sum(node in views for node in wanted)
     what = "brokers" if voters is None else "voters"
     cause = f"{reachable} of {len(wanted)} {what} reachable"
-    if voters is not None and 2 * reachable > len(voters):
+    if voters is not None and reachable == len(voters) > 1:
         cause += " from here, but they have elected none (check the links between them)"
     return [
         f"no controller: {cause}; nothing can be created or changed, and this is the last known "
