@@ -10,12 +10,16 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from functools import partial
+from itertools import takewhile
 from typing import Generic, TypeVar
 
 from partitions.storage.readers.budget import ReadBudget
 from raftlog.errors import ReadDone, ReadFailed
 from raftlog.seams import Reactor
 
+SILENCE_US = 8_000_000
+"""A wait with a deadline still ends when no data at all has arrived for this long. That outlasts
+two repeats of a download, and reports an outage within the 10 s that clients usually wait."""
 FAILURE_US = 100_000
 """A failed read is reported to its caller only after this delay, so that nobody retries it in a
 tight loop."""
@@ -54,7 +58,7 @@ class ReadWait:
     """Describes a read operation that is waiting for the bytes `awaited`. The cached ranges `held`,
     which its retry needs too, are not evicted meanwhile."""
 
-    __slots__ = ("awaited", "callback", "held", "not_before_us", "until_us")
+    __slots__ = ("awaited", "callback", "deadline_us", "held", "until_us")
 
     def __init__(
         self, awaited: AwaitedRange, held: Sequence[AwaitedRange], callback: ReadDone, until_us: int
@@ -63,8 +67,8 @@ class ReadWait:
         self.held = held
         self.callback = callback
         self.until_us = until_us
-        self.not_before_us = 0
-        """The wait does not time out before this time: its timeout starts again instead."""
+        self.deadline_us = 0
+        """The wait may last beyond its timeout until then: see `SILENCE_US`."""
 
 
 class Waits:
@@ -91,6 +95,8 @@ class Waits:
         self.woken = 0
         """How many operations have their data, but have not finished their retry. Their data cannot
         be evicted yet."""
+        self.arrived_us = 0
+        """When the source last delivered data. A source sets it if its waits have deadlines."""
         self._reactor = reactor
         self._budget = budget
         self._from_disk = from_disk
@@ -170,11 +176,10 @@ class Waits:
         so that the client's next attempt may find it."""
         self._is_sweep_due, now_us = False, self._reactor.now_us()
         late_ms = self._timeout_us() // 1000
-        while self._waits and (wait := next(iter(self._waits))).until_us <= now_us:
-            if now_us < wait.not_before_us:
-                wait.until_us = now_us + self._timeout_us()
-                self._waits.move_to_end(wait)
-            else:
+        for wait in list(takewhile(lambda wait: wait.until_us <= now_us, self._waits)):
+            silent_since_us = max(wait.until_us - self._timeout_us(), self.arrived_us)
+            is_extended = now_us < min(wait.deadline_us, silent_since_us + SILENCE_US)
+            if wait in self._waits and not is_extended:
                 self._end(wait, f"{wait.awaited.name} was not read within {late_ms} ms")
         if self._on_sweep(now_us) or self._waits:
             self.sweep_later()

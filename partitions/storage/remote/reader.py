@@ -98,7 +98,7 @@ class RemoteWouldBlock(WouldBlock):
         data would be evicted before its next Fetch, and it might never get records."""
         self.awaits_turn = False
         self.deadline_us = 0
-        """Set this to wait for the data at least until then, and not just for `TIMEOUT_US`."""
+        """Set this to wait beyond `TIMEOUT_US`, unless the store delivers nothing at all."""
         self.held = held
         self.wanted = wanted
         self._callback: ReadDone | None = None
@@ -291,8 +291,8 @@ class RemoteReader:
     ) -> ReadWait | None:
         """Request the pieces `wanted`, and call `callback` when the first has arrived or failed.
 
-        Each is given as (segment, chunk number). The pieces `held` are not evicted meanwhile. The
-        wait does not time out before `deadline_us`.
+        Each is given as (segment, chunk number). The pieces `held` are not evicted meanwhile. For
+        `deadline_us`, see `RemoteWouldBlock`.
         """
         now_us, known = self._reactor.now_us(), self._cache.pieces
         found = [known.get(each) for each in wanted]
@@ -310,7 +310,7 @@ class RemoteReader:
             if has_begun and piece in self._queue:  # it holds memory, so it has to end first
                 self._queue.move_to_end(piece, last=False)
         wait = self._waits.add(pieces[0], [*held, *pieces], callback)
-        wait.not_before_us = deadline_us
+        wait.deadline_us = deadline_us
         if pieces[0].is_there:
             self._waits.wake(pieces[0])
         self._waits.sweep_later()
@@ -389,6 +389,7 @@ class RemoteReader:
             self._fail(piece, str(result))
         else:
             self.counters.read_bytes += len(result)
+            self._waits.arrived_us = self._reactor.now_us()
             self._arrived(piece, result)
         if piece.failure:
             self._cache.size -= piece.memory_bytes

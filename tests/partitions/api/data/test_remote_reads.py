@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from partitions import wire
-from partitions.api.data.list_offsets import SEARCH_US, WAITING_MAX
-from partitions.storage.readers.waits import FAILURE_US
+from partitions.api.data.list_offsets import WAITING_MAX
+from partitions.storage.readers.waits import FAILURE_US, SILENCE_US
 from partitions.storage.remote.reader import TIMEOUT_US, RemoteReader
 from partitions.testing.object_store import Fate, MemoryObjectStore
 from tests.partitions.api.data.test_cold_reads import STORAGE_ERROR, Rig
@@ -66,8 +66,8 @@ def test_searches_in_the_store_do_not_use_up_the_time_of_the_others():
     parts = [schema.ListOffsetsPartition(partition_index=n, timestamp=0) for n in range(count + 1)]
     topics = [schema.ListOffsetsTopic(name="t", partitions=parts)]
     rig.client.send(2, 7, schema.ListOffsetsRequest(replica_id=-1, topics=topics))
-    rig.services.reactor.advance(SEARCH_US - FAILURE_US)
+    rig.services.reactor.advance(SILENCE_US - FAILURE_US)
     assert not rig.client.receive()
-    rig.services.reactor.advance(2 * FAILURE_US)
+    rig.services.reactor.advance(4 * FAILURE_US)
     ((_, body),) = rig.client.receive()
     assert [part.error_code for part in body.topics[0].partitions] == [STORAGE_ERROR] * count + [0]

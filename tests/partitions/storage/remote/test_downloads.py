@@ -8,10 +8,10 @@ import pytest
 
 from partitions.object_stores.seam import REPEATED_READS_MAX, ObjectStoreUnavailable
 from partitions.records import end_of
-from partitions.storage.readers.waits import SWEEP_US
+from partitions.storage.readers.waits import SILENCE_US, SWEEP_US
 from partitions.storage.reading import TimeSearch
 from partitions.storage.remote.downloads import RECENT_US, STALLED_US
-from partitions.storage.remote.reader import TIMEOUT_US, RemoteLimits, RemoteWouldBlock
+from partitions.storage.remote.reader import RemoteLimits, RemoteWouldBlock
 from partitions.testing.object_store import Fate
 from raftlog.errors import ReadFailed
 from tests.partitions.storage.remote.tiered import LARGE, Tiered
@@ -79,7 +79,7 @@ def test_a_repeat_that_fails_leaves_the_first_request_its_chance():
     assert end_of(model.read(0)) == 1
 
 
-@pytest.mark.parametrize("answer_s", [0.2, 1.9, 3, 8])
+@pytest.mark.parametrize("answer_s", [0.2, 1.9, 3, 7])
 def test_a_store_that_is_slow_for_all_gets_few_repeats_and_no_patient_read_fails(answer_s):
     model = remote_log(100)
     model.bucket.fate = lambda *_: Fate(int(answer_s * US))
@@ -94,9 +94,9 @@ def test_a_store_that_hangs_gets_few_repeats_and_patient_reads_end():
     model = remote_log(40)
     model.bucket.fate = lambda *_: HANGS
     failures = download_indexes(model, 20 * US)
-    model.sleep(20 * US - SWEEP_US)
+    model.sleep(SILENCE_US - SWEEP_US)
     assert not failures
-    model.sleep(TIMEOUT_US + 2 * SWEEP_US)
+    model.sleep(US)
     assert [type(each) for each in failures] == [ReadFailed] * 40
     assert model.bucket.requests["get"] == RemoteLimits().requests + REPEATED_READS_MAX
 
