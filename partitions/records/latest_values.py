@@ -35,12 +35,18 @@ def last_values(
 def _read(data: bytes, count: int, into: dict[bytes | None, bytes | None]) -> int:
     """Read `count` records into the dictionary, and return the position after them.
 
-    It is one inlined loop, because a function call would cost as much as a record. Most sizes are a
-    single even byte, which is twice the size (zigzag). The byte 1 means null.
+    It is one inlined loop, because in plain Python a function call costs as much as a record. Most
+    sizes are a single even byte, which is twice the size (zigzag). The byte 1 means null.
     """
     at = 0
     for _ in range(count):
-        size, at = (data[at] >> 1, at + 1) if not data[at] & 0x81 else _size(data, at)
+        size = data[at]
+        if not size & 0x81:
+            size, at = size >> 1, at + 1
+        elif not size & 1 and data[at + 1] < 0x80:  # two bytes, as for most committed offsets
+            size, at = (size & 0x7F | data[at + 1] << 7) >> 1, at + 2
+        else:
+            size, at = _size(data, at)
         stop = at + size
         at += 1
         while data[at] > 0x7F:  # the timestamp
@@ -50,7 +56,8 @@ def _read(data: bytes, count: int, into: dict[bytes | None, bytes | None]) -> in
             at += 1
         at += 1
         size, at = (data[at] >> 1, at + 1) if not data[at] & 0x81 else _size(data, at)
-        key = value = None
+        key: bytes | None = None
+        value: bytes | None = None
         if size >= 0:
             key = data[at : at + size]
             at += size

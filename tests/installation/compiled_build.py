@@ -141,10 +141,12 @@ def test_damaged_frames_of_peers_are_taken_or_refused_alike():
 
 def test_malformed_records_give_the_same_results_errors_and_compacted_files():
     lines = same_in_both(f"from tests.installation.record_loops import main; main({SEEDS})")
-    for name in ("columns", "last values", "scan", "checks"):
+    of_coordinators = ("offset record", "group record", "load")
+    for name in ("columns", "last values", "scan", "checks", *of_coordinators):
         for outcome in ("returns", "raises"):
             assert sum(line.startswith(f"{name} {outcome}") for line in lines) > 300
     assert sum(line.startswith("compaction") for line in lines) >= 400
+    assert sum(line.startswith("commit [0") for line in lines) > 50
 
 
 def test_a_compactions_process_runs_compiled(tmp_path):

@@ -11,6 +11,7 @@ from random import Random
 
 from metadata.settings import BrokerLayers, topic_config
 from partitions.api.data.record_checks import RecordChecks
+from partitions.coordinators.runtime.state import BadRecord
 from partitions.delays.batches import check_times
 from partitions.errors import KafkaError
 from partitions.records import (
@@ -27,6 +28,8 @@ from partitions.records.batch import find_record
 from partitions.records.record import write_varint
 from partitions.records.scan import latest_timestamp, scan_records
 from partitions.storage.compaction.compact import compact
+from partitions.testing.logs import quiet_logs
+from tests.installation.offset_loops import show_commits, show_offsets
 from tests.partitions.storage.compaction.world import DIRECTORY, World
 
 NOW_MS = 1_700_000_000_000
@@ -107,11 +110,13 @@ def checked(batch, header, config):
 
 
 def show(name, function, *arguments):
-    """Any exception but a KafkaError ends the run."""
+    """Any exception but a KafkaError or a BadRecord ends the run."""
     try:
         print(name, "returns", hashlib.sha256(repr(function(*arguments)).encode()).hexdigest()[:16])
     except KafkaError as error:
         print(name, "raises", error.code.name, error.message)
+    except BadRecord as error:
+        print(name, "raises", error)
 
 
 def show_batch(seed):
@@ -154,3 +159,7 @@ def main(seeds):
         show_batch(seed)
     for seed in range(100 * seeds):
         show_compactions(seed)
+    for seed in range(1200 * seeds):
+        show_offsets(show, seed)
+    with quiet_logs():
+        show_commits(500 * seeds)

@@ -8,6 +8,7 @@ clients which broker coordinates a group, and creates `__consumer_offsets` at th
     consumer_protocol  ConsumerGroupHeartbeat and ConsumerGroupDescribe (KIP-848)
     offset_commit      OffsetCommit and TxnOffsetCommit
     offsets            OffsetFetch and OffsetDelete
+    offset_checks      the checks of the topics and partitions that these four name
     administration     ListGroups, DescribeGroups and DeleteGroups
     activity           DescribeGroupActivity, with the members' `connections`
     heartbeats         what the heartbeats of consumer, share and streams groups share

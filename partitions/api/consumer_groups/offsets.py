@@ -12,14 +12,8 @@ from functools import partial
 from typing import NamedTuple, TypeVar
 
 from partitions.api.consumer_groups.membership import find_coordinator
-from partitions.api.consumer_groups.offset_commit import (
-    TIMEOUT_US,
-    TOPIC_ID_VERSION,
-    has_partition,
-    meant,
-    topic_fault,
-    when_written,
-)
+from partitions.api.consumer_groups.offset_checks import has_partition, meant, topic_fault
+from partitions.api.consumer_groups.offset_commit import TIMEOUT_US, TOPIC_ID_VERSION, when_written
 from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.coroutines import run_part

@@ -15,7 +15,7 @@ from typing import Generic
 
 from metadata.cluster.image import Topic
 from partitions.api.consumer_groups.membership import VisibleTopics, find_coordinator
-from partitions.api.consumer_groups.offset_commit import topic_fault
+from partitions.api.consumer_groups.offset_checks import topic_fault
 from partitions.api.framework.context import Answer, R, RequestContext, guarded
 from partitions.api.framework.coroutines import run_part
 from partitions.api.framework.gather import Gather

@@ -33,6 +33,7 @@ from partitions.coordinators.groups.offsets import (
     OffsetCommitter,
     TopicPartition,
     expired,
+    offset_changes,
 )
 from partitions.coordinators.groups.rebalances import RebalanceLog
 from partitions.coordinators.groups.records import (
@@ -383,10 +384,7 @@ class GroupCoordinator(PartitionCoordinator):
             if is_new or not offsets.keys() <= self.offsets(group_id).keys():
                 return ErrorCode.POLICY_VIOLATION
         if error is ErrorCode.NONE:
-            changes = [
-                StateChange(OffsetKey(group_id, *partition), v) for partition, v in offsets.items()
-            ]
-            self._submit(changes, done, producer)
+            self._submit(offset_changes(group_id, offsets), done, producer)
         return error
 
     @only_reads

@@ -7,12 +7,14 @@ record's timestamp, which compaction keeps.
 
 from __future__ import annotations
 
+from typing import Final
+
 from partitions.coordinators.groups.assigned.records import KeyKind
 from partitions.coordinators.groups.records import Key, encode_key
 from partitions.coordinators.runtime.loading import Batches
 from partitions.records import last_values
 
-_KEY_PREFIXES = (KeyKind.GROUP.to_bytes(2), KeyKind.STREAMS_GROUP.to_bytes(2))
+_KEY_PREFIXES: Final = (KeyKind.GROUP.to_bytes(2), KeyKind.STREAMS_GROUP.to_bytes(2))
 
 
 class EpochTimes:

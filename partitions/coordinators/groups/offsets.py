@@ -8,8 +8,8 @@ would have with only the latest value of each key.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
-from itertools import chain, islice
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from itertools import chain
 from typing import NamedTuple
 
 from partitions.coordinators.groups.assigned.records import ConsumerKey
@@ -19,6 +19,7 @@ from partitions.coordinators.groups.records import (
     Key,
     OffsetKey,
     size_of,
+    size_of_offset,
 )
 from partitions.coordinators.runtime.state import StateChange
 
@@ -90,25 +91,28 @@ class CommittedGroups:
     ) -> None:
         partition = (key.topic, key.partition)
         before = committed.offsets.get(partition)
-        if before is not None:
-            self.live_bytes -= size_of(StateChange(key, before))
         if value is None:
             committed.offsets.pop(partition, None)
-        else:
-            assert type(value) is CommittedOffset
-            committed.offsets[partition] = value
-            self.live_bytes += size_of(StateChange(key, value))
-        if before is None or value is None or before.topic_id != value.topic_id:
+            self._count(key, before, -1)
+            return
+        assert type(value) is CommittedOffset
+        committed.offsets[partition] = value
+        if before is None or before.topic_id != value.topic_id or before.metadata != value.metadata:
             self._count(key, before, -1)
             self._count(key, value, 1)
 
     def _count(self, key: OffsetKey, offset: CommittedOffset | None, change: int) -> None:
+        """Add an offset to `live_bytes` and to its topic's count, or with -1 subtract it."""
         if offset is None:
             return
+        self.live_bytes += change * size_of_offset(key, offset)
         topic = (key.topic, offset.topic_id)
-        counts = self._by_topic.setdefault(topic, {})
-        counts[key.group] = counts.get(key.group, 0) + change
-        if not counts[key.group]:
+        counts = self._by_topic.get(topic)
+        if counts is None:
+            counts = self._by_topic[topic] = {}
+        if count := counts.get(key.group, 0) + change:
+            counts[key.group] = count
+        else:
             del counts[key.group]
         if not counts:
             del self._by_topic[topic]
@@ -158,7 +162,7 @@ class CommittedGroups:
         """
         keys: list[OffsetKey] = []
         groups = offsets = 0
-        for group in dict.fromkeys(chain.from_iterable(self._by_topic[each] for each in topics)):
+        for group in dict.fromkeys(chain(*[self._by_topic[each] for each in topics])):
             if groups >= groups_max or offsets >= offsets_max:
                 yield keys
                 keys, groups, offsets = [], 0, 0
@@ -186,6 +190,16 @@ class CommittedGroups:
         return committed.members
 
 
+def offset_changes(
+    group_id: str, offsets: Mapping[TopicPartition, CommittedOffset]
+) -> list[StateChange]:
+    """Return the records that commit these offsets of a group."""
+    return [
+        StateChange(OffsetKey(group_id, topic, partition), offset)
+        for (topic, partition), offset in offsets.items()
+    ]
+
+
 def expired(
     committed: CommittedGroup,
     in_use: frozenset[str],
@@ -200,12 +214,13 @@ def expired(
     after its own commit. An offset with an expiry time from the client expires at that time.
     Offsets of topics that are `in_use` never expire.
     """
-    due = (
-        partition
-        for partition, offset in committed.offsets.items()
-        if partition[0] not in in_use and now_ms >= _due_ms(offset, left_ms, retention_ms)
-    )
-    return list(islice(due, EXPIRED_MAX))
+    due: list[TopicPartition] = []
+    for partition, offset in committed.offsets.items():
+        if partition[0] not in in_use and now_ms >= _due_ms(offset, left_ms, retention_ms):
+            due.append(partition)
+            if len(due) == EXPIRED_MAX:
+                break
+    return due
 
 
 def _due_ms(offset: CommittedOffset, left_ms: int, retention_ms: int) -> int:

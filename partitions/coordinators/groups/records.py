@@ -12,7 +12,7 @@ Most records are committed offsets. For speed, the usual ones are packed and unp
 from __future__ import annotations
 
 from struct import Struct
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from partitions.coordinators.groups.assigned.records import KINDS_WITH_NAME, ConsumerKey, KeyKind
 from partitions.coordinators.groups.classic.messages import GroupSnapshot, MemberSnapshot
@@ -21,30 +21,39 @@ from partitions.coordinators.runtime.state import BadRecord, StateChange
 from partitions.wire import encode_data, record_keys
 from partitions.wire import offset_records as schema
 
-OFFSET_KEYS, GROUP_KEY = (0, 1), 2
+OFFSET_KEYS: Final = (0, 1)
+GROUP_KEY: Final = 2
 """The key of a record in `__consumer_offsets` begins with a type number: 0 or 1 for a committed
 offset, and 2 for a classic group's metadata."""
-_OFFSET_KEY_WRITTEN, _OFFSET_WRITTEN, _GROUP_WRITTEN = 1, 4, 3
+_OFFSET_KEY_WRITTEN: Final = 1
+_OFFSET_WRITTEN: Final = 4
+_GROUP_WRITTEN: Final = 3
 _WITH_EXPIRY = 1
 """The only version of OffsetCommitValue with an expiry time. It has no leader epoch."""
 _WITH_EXPIRY_BYTES = 28
 """The value of a committed offset's record has this size if it includes an expiry time, not
 counting the client's metadata string."""
 _NO_TIME = -1
-_OFFSET_KIND, _GROUP_KIND = _OFFSET_KEY_WRITTEN.to_bytes(2), GROUP_KEY.to_bytes(2)
-_KEYS_WRITTEN = {_OFFSET_KIND: 2, _GROUP_KIND: 1} | {
+_OFFSET_KIND: Final = _OFFSET_KEY_WRITTEN.to_bytes(2)
+_GROUP_KIND: Final = GROUP_KEY.to_bytes(2)
+_KEYS_WRITTEN: Final = {_OFFSET_KIND: 2, _GROUP_KIND: 1} | {
     kind.to_bytes(2): 2 if kind in KINDS_WITH_NAME else 1 for kind in KeyKind
 }
 """The number of strings in each type of key that this release writes, by the key's first two bytes;
 for `is_as_written`."""
-RECORD_OVERHEAD_BYTES = 92
+RECORD_OVERHEAD_BYTES: Final = 92
 """A record of `__consumer_offsets` takes at most this many bytes in a batch, not counting its
 strings (such as the group id) and the list of a group's members."""
-_NO_TOPIC_ID = bytes(16)
+_NO_TOPIC_ID: Final = bytes(16)
 """Kafka stores the all-zero UUID when the topic id is not set."""
-_INT16, _INT32 = Struct(">h"), Struct(">i")
-_OFFSET_HEAD, _OFFSET_TAIL = Struct(">hqiB"), Struct(">q3s16s")
-_TOPIC_ID_HEAD = bytes([1, 0, 16])
+_INT16: Final = Struct(">h")
+_INT32: Final = Struct(">i")
+_OFFSET_HEAD: Final = Struct(">hqiB")
+_OFFSET_TAIL: Final = Struct(">q3s16s")
+_OFFSET_HEAD_BYTES: Final = _OFFSET_HEAD.size
+_OFFSET_TAIL_BYTES: Final = _OFFSET_TAIL.size
+_PARTITION_BYTES: Final = _INT32.size
+_TOPIC_ID_HEAD: Final = bytes([1, 0, 16])
 """What precedes the topic id in an offset's value: one tagged field, with tag 0 and size 16."""
 _new = tuple.__new__
 """`tuple.__new__` creates a NamedTuple in half the time that the class's own constructor takes."""
@@ -109,13 +118,18 @@ def size_of(change: StateChange) -> int:
     """Return an upper bound of the bytes that the record takes in a batch."""
     key, value = change
     if type(value) is CommittedOffset:
-        return RECORD_OVERHEAD_BYTES + len((key.group + key.topic + value.metadata).encode())
+        return size_of_offset(key, value)
     size = RECORD_OVERHEAD_BYTES + _bytes_of(key.group)
     if type(key) is OffsetKey:
         size += _bytes_of(key.topic)
     elif type(key) is ConsumerKey:
         size += _bytes_of(key.name)
     return size + len(value or b"")
+
+
+def size_of_offset(key: OffsetKey, value: CommittedOffset) -> int:
+    """Return `size_of` for a committed offset."""
+    return RECORD_OVERHEAD_BYTES + len((key.group + key.topic + value.metadata).encode())
 
 
 def _bytes_of(text: str) -> int:
@@ -199,9 +213,8 @@ def decode(key: bytes | None, value: bytes | None) -> StateChange | None:
         raise BadRecord("a record has no key")
     kind = key_type(key)
     if kind in OFFSET_KEYS:
-        place = read_key(record_keys.OffsetKey, key)
-        found = _new(OffsetKey, (place.group, place.topic, place.partition))
-        return _new(StateChange, (found, None if value is None else _decode_offset(value)))
+        offset_key = _decode_offset_key(key)
+        return _new(StateChange, (offset_key, None if value is None else _decode_offset(value)))
     if kind == GROUP_KEY:
         return StateChange(GroupKey(read_key(record_keys.OwnerKey, key).owner), value)
     if kind in KINDS_WITH_NAME:
@@ -225,11 +238,25 @@ def is_as_written(key: bytes) -> bool:
             at += 2 + (key[at] << 8 | key[at + 1])
     except LookupError:
         return False
-    return len(key) == at + (_INT32.size if kind == _OFFSET_KIND else 0)
+    return len(key) == at + (_PARTITION_BYTES if kind == _OFFSET_KIND else 0)
+
+
+def _decode_offset_key(data: bytes) -> OffsetKey:
+    try:
+        group_end = 4 + (data[2] << 8 | data[3])
+        topic_end = group_end + 2 + (data[group_end] << 8 | data[group_end + 1])
+        # In a longer key, a length could be negative, which means null.
+        if len(data) == topic_end + _PARTITION_BYTES <= 0x7FFF:
+            group, topic = data[4:group_end].decode(), data[group_end + 2 : topic_end].decode()
+            return _new(OffsetKey, (group, topic, _INT32.unpack_from(data, topic_end)[0]))
+    except (IndexError, UnicodeDecodeError):
+        pass  # The schema's decoder reads the key, or says what is wrong with it.
+    key = read_key(record_keys.OffsetKey, data)
+    return OffsetKey(key.group, key.topic, key.partition)
 
 
 def _decode_offset(data: bytes) -> CommittedOffset:
-    start, end = _OFFSET_HEAD.size, len(data) - _OFFSET_TAIL.size
+    start, end = _OFFSET_HEAD_BYTES, len(data) - _OFFSET_TAIL_BYTES
     if start <= end < start + 0x7F and (text := data[start:end]).isascii():
         version, offset, epoch, size = _OFFSET_HEAD.unpack_from(data)
         commit_ms, tags, topic_id = _OFFSET_TAIL.unpack_from(data, end)

@@ -30,6 +30,7 @@ from partitions.records import (
     parse_end_txn_marker,
     split_batches,
 )
+from partitions.records.header import CONTROL, TRANSACTIONAL
 from partitions.replicas.interface import Replica
 from raftlog.errors import ReadFailed, WouldBlock
 from raftlog.time_slices import slices
@@ -104,7 +105,7 @@ class LatestValues:
         This is the slow path of `_read`. It skips records before offset `start`, and re-encodes
         each key in its canonical form, since different bytes may encode the same key.
         """
-        found = {}
+        found: dict[bytes, bytes | None] = {}
         for _, batch in batches:
             for record in iter_records(batch):
                 change = self._schema.decode(record.key, None)
@@ -242,4 +243,4 @@ class Loader:
 
 def _is_special(batch: tuple[BatchHeader, memoryview]) -> bool:
     """Return whether the batch is transactional or a control batch."""
-    return batch[0].transactional or batch[0].control
+    return bool(batch[0].attributes & (TRANSACTIONAL | CONTROL))

@@ -46,6 +46,12 @@ def group_bytes(version: int) -> bytes:
     return head + struct.pack(">i", 3) + b"sub" + struct.pack(">i", 3) + b"ass"
 
 
+def test_a_negative_length_in_a_long_key_is_a_null() -> None:
+    """Without its sign, the group's length would fit this key exactly."""
+    key = b"\x00\x01\x80\x00" + b"\x00\x01t" + bytes(0x8000 + 3)
+    assert decode(key, None) == StateChange(OffsetKey("", "t", 0), None)
+
+
 def test_keys() -> None:
     assert encode_key(KEY) == KEY_BYTES
     assert encode_key(GroupKey("g")) == struct.pack(">h", 2) + string("g")
