@@ -15,13 +15,14 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from functools import partial
+from itertools import cycle, islice
 from typing import Any, TypeVar
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
 
 from bench.cluster import cpu_of
 from cli.bench.plan import MeasurementLength
-from cli.bench.producing import PATIENCE_S, SETTINGS, Deliveries, greet, saturate
+from cli.bench.producing import BURST, PATIENCE_S, SETTINGS, Deliveries, greet, saturate
 
 TUNABLE = {
     "linger_ms": "linger.ms",
@@ -36,6 +37,10 @@ REREADING = {
 }
 """With the default waits, a consumer would idle at the topic's end, and when its queue is full."""
 POLL_RECORDS = 500
+VALUES = 10_000
+"""Keyed records have so many different values, as many as a batch has records at most."""
+QUEUED_MAX = 100_000
+"""Their producer waits above this many records, so that its queue never refuses one."""
 T = TypeVar("T")
 
 
@@ -76,6 +81,36 @@ def produce(options: dict[str, Any]) -> dict[str, Any]:
         "undelivered": made.sent - done.good - done.bad,
         "delivered": done.good,
         "client_cores": made.client_cores,
+        "error": done.last_error,
+    }
+
+
+def keyed(options: dict[str, Any]) -> dict[str, Any]:
+    """Like `produce`, with so many `keys` in turn, and at most so many `records`.
+
+    The second half of a value repeats the first, so that it can be compressed.
+    """
+    producer, topic, done = _producer(options), options["topic"], Deliveries()
+    values = [os.urandom(options["size"] // 2) * 2 for _ in range(VALUES)]
+    keys = [b"key-%06d" % number for number in range(options["keys"])]
+    records = zip(cycle(values), cycle(keys))
+    producer.produce(topic, *next(records), on_delivery=done)
+    producer.flush(PATIENCE_S)
+    sent, records_max = 1, options.get("records", math.inf)
+    began = time.perf_counter()
+    while time.perf_counter() < began + options["seconds"] and sent < records_max:
+        while len(producer) > QUEUED_MAX:
+            producer.poll(0.002)
+        for value, key in islice(records, BURST):
+            producer.produce(topic, value, key, on_delivery=done)
+        sent += BURST
+        producer.poll(0)
+    producer.flush(PATIENCE_S)
+    return {
+        "per_second": (done.good - 1) / (time.perf_counter() - began),
+        "errors": done.bad,
+        "undelivered": sent - done.good - done.bad,
+        "delivered": done.good,
         "error": done.last_error,
     }
 
@@ -307,6 +342,7 @@ def main() -> None:
     options = json.loads(sys.argv[1])
     modes = {
         "produce": produce,
+        "keyed": keyed,
         "consume": consume,
         "latency": latency,
         "rounds": rounds,

@@ -9,7 +9,7 @@ import trio
 from click.testing import CliRunner
 
 from bench import markers
-from bench.goals import brokers
+from bench.goals import brokers, compacting
 from bench.goals.builds import PLAIN
 from bench.goals.systems import Turn
 from bench.isolation import run as isolation
@@ -28,6 +28,16 @@ def test_the_loads_of_applications(tmp_path, monkeypatch):
         for load in (brokers.offset_commits, brokers.exactly_once, brokers.requests):
             found = load(Turn(system, 0.5, waits=False))
             assert found["count"] > 0 and found["cpu_us"] > 0
+
+
+def test_the_loads_on_compacted_topics(tmp_path, monkeypatch):
+    monkeypatch.setattr("os.sync", lambda: None)
+    monkeypatch.setenv("QUORATE_LOG_CLEANER_BACKOFF_MS", "100")
+    with brokers.start(PLAIN, tmp_path) as system:
+        turn = Turn(system, 0.02, waits=False)
+        assert compacting.produce(turn)["per_second"] > 0
+        figures = compacting.compact(turn)
+    assert 2 < figures["compacted_mib"] < 3 and figures["mib_per_second"] > 0
 
 
 def test_the_failover_with_old_markers(monkeypatch):

@@ -79,12 +79,18 @@ def _serving(brokers: Secured | SecuredKafka, directory: Path) -> Iterator[Syste
         brokers.stop()
 
 
-def on_new_topic(turn: Turn, partitions: int, load: Callable[[str], Figures]) -> Figures:
+def on_new_topic(
+    turn: Turn,
+    partitions: int,
+    load: Callable[[str], Figures],
+    config: dict[str, str] | None = None,
+    replicas: int = 3,
+) -> Figures:
     """`load` gets the topic's name. Its files are gone afterwards, so that the kernel never writes
     them while another side is measured."""
     system, topic = turn.system, f"round-{next(_numbers)}-only"
-    config = {"flush.messages": "1"} if turn.side == SYNCING_KAFKA else {}
-    led_topic_on(system.address, topic, partitions, config=config)
+    syncs = {"flush.messages": "1"} if turn.side == SYNCING_KAFKA else {}
+    led_topic_on(system.address, topic, partitions, replicas, syncs | (config or {}))
     try:
         with turn.timed():
             found = load(topic)
@@ -96,7 +102,7 @@ def on_new_topic(turn: Turn, partitions: int, load: Callable[[str], Figures]) ->
 
 def _load(turn: Turn, partitions: int, *, tls: bool = False, **options: Any) -> Figures:
     options |= turn.system.connection(tls=tls)
-    return on_new_topic(turn, partitions, partial(_client, turn.seconds, partitions, **options))
+    return on_new_topic(turn, partitions, partial(run_client, turn.seconds, partitions, **options))
 
 
 def _wait_until_gone(directory: Path, topic: str) -> None:
@@ -107,7 +113,8 @@ def _wait_until_gone(directory: Path, topic: str) -> None:
         time.sleep(0.05)
 
 
-def _client(seconds: float, partitions: int, topic: str, **options: Any) -> Figures:
+def run_client(seconds: float, partitions: int, topic: str, **options: Any) -> Figures:
+    """Return the figures of `bench.client`. Ends the trial if a record was not acknowledged."""
     found = client(seconds=seconds, partitions=partitions, topic=topic, **options)
     reason = found.pop("error", "")
     if failed := found.pop("errors", 0) + found.pop("undelivered", 0):
@@ -116,7 +123,7 @@ def _client(seconds: float, partitions: int, topic: str, **options: Any) -> Figu
 
 
 def _mocked(turn: Turn, partitions: int = MOCK_PARTITIONS, **options: Any) -> Figures:
-    return _client(turn.seconds, partitions, "mock", mock_brokers=3, **options)
+    return run_client(turn.seconds, partitions, "mock", mock_brokers=3, **options)
 
 
 def produce(size: int, turn: Turn, *, tls: bool = False) -> Figures:

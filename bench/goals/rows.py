@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from bench.goals import brokers, fan_out, reading, stores, tools
+from bench.goals import brokers, compacting, fan_out, reading, stores, tools
 from bench.goals.brokers import KAFKA, LARGE, SMALL, SYNCING_KAFKA
 from bench.goals.builds import EARLIER, RELEASE, build
 from bench.goals.stores import ETCD
@@ -181,6 +181,15 @@ ROWS = {
             Line("The same, p99", "p99_us", None),
         ),
         OTHERS,
+    ),
+    "produce-compacted": _rate("Produce into a compacted topic, 100 B, lz4", 1, compacting.produce),
+    "compaction": Row(
+        brokers.start,
+        KAFKA,
+        compacting.compact,
+        None,
+        (Line("Compaction of records of 100 B, in MiB", "mib_per_second", 1),),
+        (RELEASE,),
     ),
     "offset-commits": _commits("Offset commits, 16 groups", brokers.offset_commits),
     "exactly-once": _commits("Transactions with an offset, 16 producers", brokers.exactly_once),
