@@ -12,13 +12,10 @@ import io
 import os
 import select
 import sys
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from _typeshed import ReadableBuffer
+from typing import Any
 
 
-def write_all(descriptor: int, data: ReadableBuffer) -> int:
+def write_all(descriptor: int, data: bytes | bytearray | memoryview) -> int:
     """Write all of `data`, waiting like a blocking write, and return its size. Raises OSError."""
     rest = memoryview(data).cast("B")
     size = len(rest)
@@ -31,7 +28,7 @@ def write_all(descriptor: int, data: ReadableBuffer) -> int:
 
 
 class _UnbufferedFile(io.FileIO):
-    def write(self, data: ReadableBuffer, /) -> int:
+    def write(self, data: Any, /) -> int:
         return write_all(self.fileno(), data)
 
 
