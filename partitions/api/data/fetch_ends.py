@@ -26,6 +26,7 @@ from partitions.records import (
     stamp,
 )
 from partitions.records.header import NO_TIMESTAMP, end_of
+from partitions.replicas.interface import Replica
 from partitions.storage.empty_batches import is_one_empty_batch
 from raftlog.types import Buffer
 
@@ -35,6 +36,8 @@ have partitions."""
 DECODED_RECORDS_MAX: Final = 1000
 DECODED_BYTES_MAX: Final = 1024 * 1024
 """A larger batch is not searched for its last record, but sent as it is, as in Kafka."""
+SEARCHED_BYTES_MAX: Final = 1024 * 1024
+"""An `EarlierBatchSearch` reads at most this much, so it never finds a larger batch."""
 
 
 class EndForm(Enum):
@@ -52,11 +55,12 @@ class EndForm(Enum):
     Our own client gets this, in all releases. To a backup or a mirror, a marker would say that
     compaction has removed nothing there, so that a record which it has copied was lost.
     """
-    EMPTY_ALONE = auto()
-    """That batch, in a response that has no records of other partitions.
+    EARLIER_RECORDS = auto()
+    """A stored batch from below the requested offset, and then the empty batch; or else nothing.
 
     kafka-python 2.0.2 and kafka-python-ng would run the user's deserializer on a marker. Version
-    2.0.2 also raises IndexError at the empty batch, and then skips the records of the same poll.
+    2.0.2 raises IndexError at an empty batch alone, and then skips the records of the same poll.
+    Both drop records below their offset.
     """
     EARLIER_MARKER = auto()
     """A marker just below the requested offset, and then the empty batch.
@@ -69,7 +73,7 @@ class EndForm(Enum):
 def end_form(version: int, isolation: int) -> EndForm:
     """Return the form that all clients can bear which send this version of Fetch and this level."""
     if version == 4 and isolation != READ_COMMITTED:
-        return EndForm.EMPTY_ALONE
+        return EndForm.EARLIER_RECORDS
     if 5 <= version <= 10:
         return EndForm.EARLIER_MARKER
     if version == 13:
@@ -80,7 +84,8 @@ def end_form(version: int, isolation: int) -> EndForm:
 def gap_ending(form: EndForm, batches: Buffer, offset: int, end: int) -> bytes | None:
     """Return what to send instead of `batches`, or None if they are to be sent as they are.
 
-    They were read at `offset`, and the consumer may read up to `end`.
+    They were read at `offset`, and the consumer may read up to `end`. For `EARLIER_RECORDS`, the
+    caller adds the result of an `EarlierBatchSearch`.
     """
     if form is EndForm.MARKER and _is_gap(batches, offset, end):
         last, _ = split_batches(batches)[-1]
@@ -119,6 +124,48 @@ def _marker(offset: int, leader_epoch: int) -> bytes:
     marker = build_end_txn_marker(commit, producer_id=-1, producer_epoch=-1, timestamp=NO_TIMESTAMP)
     stamp(marker, offset, leader_epoch)
     return bytes(marker)
+
+
+class EarlierBatchSearch:
+    """Looks on the broker's disk for the last batch of records that lies wholly below an offset.
+
+    The consumer has most likely read that batch before, so its deserializer accepts the values.
+    """
+
+    def __init__(self, offset: int, max_bytes: int) -> None:
+        self._offset = offset
+        self._bytes_left = max(0, min(max_bytes, SEARCHED_BYTES_MAX))
+        self._searched_from = offset
+        self._read_up_to = offset
+        self._batch: bytes | None = None
+
+    def run(self, replica: Replica, end: int) -> bytes | None:
+        """Return the nearest batch that the bytes suffice for, or None.
+
+        The log must have only empty batches from the offset to `end`. After a WouldBlock, the next
+        call continues where this one was.
+        """
+        start = replica.local_start_offset
+        # Step backwards, twice as far each time, until a read has records.
+        while self._batch is None and self._searched_from > start:
+            step = max(1, self._offset - self._searched_from)
+            read_from = max(start, self._searched_from - step)
+            self._read(replica, read_from, end)
+            self._searched_from = read_from
+        # The last step may have passed over later batches.
+        while self._batch is not None and start <= self._read_up_to < self._offset:
+            self._read(replica, self._read_up_to, end)
+        return self._batch
+
+    def _read(self, replica: Replica, offset: int, end: int) -> None:
+        # A read must end between two batches, which the consumer's offset need not be.
+        batches = replica.read(offset, self._bytes_left, end, at_least_one=False)
+        self._bytes_left -= len(batches)
+        self._read_up_to = end_of(batches) if len(batches) else end
+        for header, batch in reversed(split_batches(batches)):
+            if header.records_count and not header.control:
+                self._batch = bytes(batch)
+                return
 
 
 class SentEnds:

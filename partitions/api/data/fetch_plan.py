@@ -23,7 +23,7 @@ from functools import partial
 from itertools import compress
 
 from metadata.cluster.image import MetadataImage, Topic
-from partitions.api.data.fetch_ends import EndForm, end_form, gap_ending
+from partitions.api.data.fetch_ends import EarlierBatchSearch, EndForm, end_form, gap_ending
 from partitions.api.data.fetch_sessions import FetchSession
 from partitions.api.data.fetch_target import (
     NO_NODE,
@@ -42,7 +42,6 @@ from partitions.records.header import end_of
 from partitions.replicas.interface import NO_OFFSET, Replica
 from partitions.replicas.offline import read_error
 from partitions.security import Operation, topic_resource
-from partitions.storage.empty_batches import is_one_empty_batch
 from partitions.storage.readers.budget import TURN_BYTES
 from partitions.storage.remote.reader import RemoteWouldBlock
 from partitions.wire import fetch as schema
@@ -117,6 +116,7 @@ class FetchPlan:
         "_read_bytes_max",
         "_repeats",
         "_rotates",
+        "_searches",
         "_services",
         "_session",
         "_shape",
@@ -148,6 +148,8 @@ class FetchPlan:
         """Each topic's name, id and number of partitions, in order, for grouping the response."""
         self._repeats: dict[FetchTarget, bytes] = {}
         """The endings of partitions (`fetch_ends`) that this connection has asked for before."""
+        self._searches: dict[FetchTarget, EarlierBatchSearch] = {}
+        """The searches that a WouldBlock has interrupted."""
         self._session = session
         if session is None:
             for wanted in request.topics:
@@ -474,6 +476,12 @@ class FetchPlan:
         partition the right to exceed the limits.
         """
         answer = self._found(target, replica, _NO_BYTES)
+        if self._end_form is EndForm.EARLIER_RECORDS:
+            max_bytes = self._read_bytes_max if first else limit - len(ending)
+            earlier = self._earlier_batch(target, replica, end_of(ending), max_bytes)
+            if earlier is None:
+                return answer  # The consumer stays before the gap until a record follows it.
+            ending = earlier + ending
         if first or len(ending) <= limit:
             connection = self._context.connection_id
             if self._services.sent_ends.is_repeat(connection, replica.group, end_of(ending)):
@@ -482,19 +490,15 @@ class FetchPlan:
                 answer.records = ending
         return answer
 
-    def _separate_endings(self, answers: list[_Part]) -> None:
-        """Leave either the empty batches or the records in a response, but not both.
-
-        New empty batches come first, and the next Fetch brings the records. Repeated ones give way,
-        or a client that cannot pass them would never get a record.
-        """
-        filled = [answer for answer in answers if answer.records]
-        with_records = [x for x in filled if not is_one_empty_batch(x.records or _NO_BYTES)]
-        if len(with_records) < len(filled):
-            for answer in with_records:
-                answer.records = _NO_BYTES
-        elif with_records:
-            self._repeats.clear()
+    def _earlier_batch(
+        self, target: FetchTarget, replica: Replica, end: int, max_bytes: int
+    ) -> bytes | None:
+        """Return a batch of records from below the target's offset. May raise WouldBlock."""
+        if target not in self._searches:
+            self._searches[target] = EarlierBatchSearch(target.offset, max_bytes)
+        batch = self._searches[target].run(replica, end)
+        del self._searches[target]
+        return batch
 
     def _add_repeats(self, answers: list[_Part]) -> None:
         """Add the endings of `_repeats` that are still at their partitions' ends, and fit."""
@@ -577,8 +581,6 @@ class FetchPlan:
         """Build the response in the order of the request. A session omits unchanged partitions."""
         session, topics, position = self._session, [], 0
         usage = self._context.usage
-        if self._end_form is EndForm.EMPTY_ALONE:
-            self._separate_endings(answers)
         if self._repeats:
             self._add_repeats(answers)
         if session is not None:

@@ -18,7 +18,6 @@ JOIN_S = 60
 ISOLATION_LEVEL = os.environ.get("ISOLATION_LEVEL")
 VALUE_PREFIX = os.environ.get("VALUE_PREFIX")
 PAUSES = "PAUSES" in os.environ
-LOG_ENDS = int(os.environ.get("LOG_ENDS", "0"))
 
 
 class KafkaPython:
@@ -58,17 +57,8 @@ class KafkaPython:
         )
         # Version 3 forgets its join if `poll` times out during it.
         poll_s = POLL_S if __version__.startswith("2.") else JOIN_S
-        # Version 2.0.2 raises IndexError if a partition has only an empty batch left.
-        errors_left = LOG_ENDS if __version__ == "2.0.2" else 0
         while goes_on():
-            try:
-                polled = consumer.poll(poll_s * 1000)
-            except IndexError:
-                if not errors_left:
-                    raise
-                errors_left -= 1
-                continue
-            for records in polled.values():
+            for records in consumer.poll(poll_s * 1000).values():
                 for r in records:
                     show(r.topic, r.partition, r.offset, r.timestamp, r.key, r.value)
                     pause_and_resume(consumer)

@@ -7,5 +7,4 @@ no installation. The programs obey these variables, as far as their libraries ca
     ISOLATION_LEVEL  read_committed or read_uncommitted
     VALUE_PREFIX     the deserializer raises an exception at a value that begins otherwise
     PAUSES           if set, all partitions are paused and resumed after each record
-    LOG_ENDS         this many logs end with their shape; kafka-python 2.0.2 may raise once for each
 """

@@ -185,8 +185,7 @@ def _start(
     variables: Mapping[str, str] = {},
 ) -> Reader:
     topics = [log.topic for log in starts]
-    log_ends = sum(log.position == LOG_END for log in starts)
-    variables = {"ISOLATION_LEVEL": level, "LOG_ENDS": str(log_ends), **variables}
+    variables = {"ISOLATION_LEVEL": level, **variables}
     consumer = member(client, table.cluster.access, group, *topics, variables=variables)
     return Reader(stack.enter_context(consumer), client, level, starts)
 

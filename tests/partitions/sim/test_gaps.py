@@ -2,16 +2,30 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
 from typing import NamedTuple
 
 import pytest
 
 from metadata.settings.tiering import ENABLE, URL
-from partitions.api.data.fetch_ends import DECODED_RECORDS_MAX
+from partitions.api.data.fetch_ends import (
+    DECODED_RECORDS_MAX,
+    SEARCHED_BYTES_MAX,
+    EarlierBatchSearch,
+)
 from partitions.client import NodeDestination, TopicPartition, configs, imports, results
 from partitions.client.configs import ConfigOwnerType
 from partitions.copy.batches import read_chunk
-from partitions.records import Record, build_batch, iter_records, split_batches
+from partitions.records import (
+    ControlType,
+    EndTxnMarker,
+    Record,
+    build_batch,
+    build_end_txn_marker,
+    iter_records,
+    split_batches,
+    stamp,
+)
 from partitions.records.imported import SPAN_MAX
 from partitions.storage import PartitionLog
 from partitions.testing import SimCluster
@@ -205,7 +219,7 @@ def test_the_version_and_the_isolation_level_decide_the_form_of_the_end():
     copy = Copy()
     copy.gap(5)
     for _ in "first", "repeated":
-        assert copy.ending(3, version=4) == [("empty", 4)]
+        assert copy.ending(3, version=4) == []
         assert copy.ending(3, version=4, isolation_level=1) == [("marker", 4)]
         for level in 0, 1:
             for version in 5, 10:
@@ -253,13 +267,55 @@ def test_a_batch_of_many_records_is_not_searched_for_its_last():
     assert copy.ending(count) == [("records", count)]
 
 
-def test_version_4_never_gets_an_empty_batch_beside_the_records_of_another_partition():
+@pytest.mark.parametrize("tier", ["memory", "disk"])
+def test_version_4_gets_an_earlier_batch_of_records_before_the_empty_one(tier):
     copy = Copy()
+    copy.record()
+    last = copy.record(LARGE)
+    copy.gap(20 * SPAN_MAX)
+    copy.move_to(tier)
+    end = copy.ends[0]
+    for offset in last + 1, last + 2, last + 1000, end - 1:
+        assert copy.ending(offset, version=4) == [("records", last), ("empty", end - 1)]
+    check_loops(copy.cluster)
+
+
+def test_the_search_for_an_earlier_batch_passes_over_markers():
+    data = build_batch([Record(0, EPOCH_MS, None, b"")], base_timestamp=EPOCH_MS)
+    abort = EndTxnMarker(ControlType.ABORT, 0)
+    marker = build_end_txn_marker(abort, producer_id=7, producer_epoch=0, timestamp=EPOCH_MS)
+    stamp(marker, 1, 0)
+    log = [bytes(data), bytes(marker)]
+    replica = SimpleNamespace(local_start_offset=0, read=lambda offset, *_, **__: log[offset])
+    assert EarlierBatchSearch(2, LIMIT).run(replica, 3) == data
+
+
+def test_version_4_gets_the_end_beside_the_records_of_another_partition_and_then_waits():
+    copy = Copy()
+    copy.record()
     copy.gap()
     copy.record(partition=1)
-    assert copy.ask(0, 0, version=4) == ([[], []], [[1], []], False)
-    assert copy.ask(0, 0, version=4) == ([[], [0]], [[], []], False)
-    assert copy.ask(0, 1, version=4) == ([[], []], [[1], []], True)
+    assert copy.ask(1, 0, version=4) == ([[0], [0]], [[2], []], False)
+    assert copy.ask(1, 1, version=4) == ([[0], []], [[2], []], True)
+
+
+def test_version_4_waits_before_the_gap_if_the_earlier_batch_is_too_large():
+    copy = Copy({"max.message.bytes": str(2 * SEARCHED_BYTES_MAX)})
+    copy.record(SEARCHED_BYTES_MAX)
+    copy.gap()
+    assert copy.ask(1, version=4) == ([[]], [[]], True)
+    offset = copy.record()
+    assert copy.ask(1, version=4) == ([[offset]], [[]], False)
+
+
+def test_version_4_gets_no_earlier_batch_from_the_object_store():
+    copy = Copy({ENABLE: "true", "local.retention.bytes": "1"})
+    copy.record(LARGE)
+    copy.record(LARGE)
+    copy.gap()
+    copy.gap()
+    copy.move_to("object store")
+    assert copy.ask(3, version=4) == ([[]], [[]], True)
 
 
 def test_a_partition_that_is_waited_at_holds_up_no_other():
