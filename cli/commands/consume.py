@@ -28,7 +28,6 @@ from cli.records.ranges import (
     last_records,
     named,
     ranges_of,
-    uncommitted_consumer,
 )
 from cli.records.rendering import (
     DEFAULT_FORMAT,
@@ -265,7 +264,8 @@ def consume(
 
     With --group, the partitions are shared with the group's other members, and offsets are
     committed after their records were printed (at-least-once delivery). --until-end then stops at
-    the end of all partitions that are assigned to this member.
+    the end of all partitions that are assigned to this member, and may also print records that
+    arrive meanwhile.
 
     --contains and --field unescape JSON before they search it. With --decode they also search data
     that was serialized with a schema. --count counts matching records, whereas --last chooses the
@@ -367,10 +367,11 @@ def consume_partitions(
         "auto.offset.reset": "error",
         "error_cb": partial(on_error, there, logins),
     }
-    if wanted.last is not None:
-        settings["fetch.wait.max.ms"] = 10  # a fetch that waits at the end delays the next range
+    if wanted.ends:
+        # A fetch at a partition's end must return soon and be reported: the next range waits.
+        settings["fetch.wait.max.ms"] = 10
+        target = target.without("fetch.wait.max.ms", "enable.partition.eof")
     client = renewing.consumer(target, **settings)
-    uncommitted = uncommitted_consumer(target) if wanted.ends else None
 
     def checked(source: Iterator[list[Message]]) -> Iterator[list[Message]]:
         return watched(source, interrupts, there, sys.stdout.buffer)
@@ -381,7 +382,7 @@ def consume_partitions(
             there.also(Address(str(each.host), each.port) for each in found.brokers.values())
             partitions = partitions_in(found, wanted, target)
             interrupts.check()
-            source, cut_short = selected(client, uncommitted, partitions, wanted, checked, target)
+            source, cut_short = selected(client, partitions, wanted, checked, target)
             source = matching(within_times(until_idle(source, idle_ms), wanted), wants)
             told = wanted.ends or count is not None
             shown = copy(source, count, printer, sys.stdout.buffer, told=told)
@@ -400,7 +401,6 @@ def warn_if_cut_short(ends: dict[TopicAndPartition, int]) -> None:
 
 def selected(
     client: Consumer,
-    uncommitted: Consumer | None,
     partitions: list[TopicAndPartition],
     wanted: RecordSelection,
     checked: Callable[[Iterator[list[Message]]], Iterator[list[Message]]],
@@ -426,7 +426,7 @@ def selected(
             starts = {partition: offsets.start for partition, offsets in ranges.items()}
         client.assign([TopicPartition(*partition, start) for partition, start in starts.items()])
         return checked(batches(client, None, target)), {}
-    ranges, cut_short = ranges_of(client, partitions, wanted, target, uncommitted)
+    ranges, cut_short = ranges_of(client, partitions, wanted, target)
     if wanted.last is not None:
         ranges = last_records(ranges, wanted.last, records)
         if wanted.last <= RECORDS_PER_POLL:

@@ -11,7 +11,7 @@ from cli.terminal.output import note
 from partitions.tools.admin.open_transactions import PATIENCE_S
 from partitions.tools.admin.topic_partitions import TopicAndPartition
 from partitions.tools.librdkafka import clients
-from partitions.tools.librdkafka.messages import arrived
+from partitions.tools.librdkafka.messages import arrived, fetched_watermarks
 from partitions.tools.notices import SILENT_S, waiting
 from partitions.tools.target import Target
 
@@ -28,16 +28,6 @@ _EARLIEST = ("earliest", "smallest", "beginning")
 
 Wants = Callable[["Message"], bool]
 """A function of this type returns whether a record is to be printed."""
-
-
-def _fetched_watermarks(client: Consumer, partition: TopicAndPartition) -> tuple[int, int]:
-    """Return the log start offset and the high watermark of the partition's latest Fetch response.
-
-    This sends no request. An offset is negative if it is unknown.
-    """
-    from confluent_kafka import TopicPartition
-
-    return client.get_watermark_offsets(TopicPartition(*partition), cached=True)
 
 
 class GroupReader:
@@ -70,7 +60,8 @@ class GroupReader:
         self._commits = commit
         self._assigned: set[TopicAndPartition] | None = None
         self._at_end: dict[TopicAndPartition, int] = {}
-        """The end of each partition that has no more to read: its last stable offset."""
+        """The offset reached in each partition that is read to its last stable offset, or to its
+        entry in `_high_watermarks`."""
         self._high_watermarks: dict[TopicAndPartition, int] = {}
         """Each partition's high watermark when this member began to read it."""
         self._patience_ends: float | None = None
@@ -119,7 +110,11 @@ class GroupReader:
                 elif event.error() is not None and self._is_end(event):
                     self._reach_end(client, partition, event.offset() or 0)
             for partition in {*self._yielded, *self._at_end} - self._high_watermarks.keys():
-                _, self._high_watermarks[partition] = _fetched_watermarks(client, partition)
+                _, self._high_watermarks[partition] = fetched_watermarks(client, partition)
+            # Busy partitions may never all be at their present ends, so the first end counts.
+            for partition, offset in self._yielded.items():
+                if 0 <= self._high_watermarks[partition] <= offset:
+                    self._at_end.setdefault(partition, offset)
             if self._left is not None:
                 self._left -= len(batch)
             if self._assigned is None and not told and time.monotonic() - began > SILENT_S:
@@ -225,7 +220,7 @@ class GroupReader:
         if partition not in self._yielded and self._commits and end:
             passed = self._inherited_offsets(client).get(partition, end)
         # librdkafka only applies `auto.offset.reset` if its position is not in the log.
-        log_start, _ = _fetched_watermarks(client, partition)
+        log_start, _ = fetched_watermarks(client, partition)
         may_have_jumped = self._start.lower() not in _EARLIEST and not 0 <= log_start <= passed
         if end > passed and not may_have_jumped:
             self._yielded[partition] = end

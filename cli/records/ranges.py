@@ -17,15 +17,17 @@ from partitions.tools.admin.connecting import run
 from partitions.tools.admin.open_transactions import await_stable_offsets
 from partitions.tools.admin.topic_partitions import TopicAndPartition, positions
 from partitions.tools.librdkafka import clients
+from partitions.tools.librdkafka.messages import arrived, fetched_watermarks
 from partitions.tools.notices import waiting
 from partitions.tools.target import Target
-from partitions.tools.threads import started
 
 if TYPE_CHECKING:
     from confluent_kafka import Consumer, Message
 
 POLL_S = 0.2
 REFRESH_S = 2.0
+FETCH_AT_END_S = 5.0
+"""The longest wait for the fetches that tell the high watermarks."""
 LAST_MAX = 1_000_000
 CANDIDATES_MAX = 100_000
 """To find the N newest records for `consume --last N`, the last N of every partition are read.
@@ -71,33 +73,18 @@ def partition_of(message: Message) -> TopicAndPartition:
     return message.topic() or "", message.partition() or 0
 
 
-def uncommitted_consumer(target: Target) -> Consumer:
-    """Create a second consumer, to ask for high watermarks.
-
-    librdkafka lists offsets with its consumer's isolation level, so the first one only learns the
-    last stable offsets. Create both together: they then connect at the same time.
-    """
-    uncommitted = {"isolation.level": "read_uncommitted"}
-    return clients.new_consumer(target.without(*uncommitted), **uncommitted)
-
-
 def ranges_of(
-    client: Consumer,
-    partitions: list[TopicAndPartition],
-    wanted: RecordSelection,
-    target: Target,
-    uncommitted: Consumer | None = None,
+    client: Consumer, partitions: list[TopicAndPartition], wanted: RecordSelection, target: Target
 ) -> tuple[Ranges, dict[TopicAndPartition, int]]:
     """Return, for each partition, the range of already written offsets that the selection `wanted`
     covers. Even if a range is empty, its start is the offset from which to consume new records.
 
-    With an `uncommitted_consumer`, which is then closed, also return the offsets at which open
-    transactions cut the ranges short.
+    If the selection ends, also return the offsets at which open transactions cut its ranges short.
     """
     # Get the end offsets before looking up the times. In the other order, a record that arrives in
     # between would be found by neither, and be skipped.
-    if uncommitted is not None:
-        logs, held_up = _stable_offsets(client, uncommitted, partitions, target)
+    if wanted.ends:
+        logs, held_up = _stable_offsets(client, partitions, target)
     else:
         logs, held_up = _watermarks_of_all(client, partitions, target), []
     since, stops = (
@@ -125,28 +112,39 @@ def ranges_of(
 
 
 def _stable_offsets(
-    client: Consumer, uncommitted: Consumer, partitions: list[TopicAndPartition], target: Target
+    client: Consumer, partitions: list[TopicAndPartition], target: Target
 ) -> tuple[dict[TopicAndPartition, tuple[int, int]], list[TopicAndPartition]]:
-    """Return each partition's first and last stable offset, and those with an open transaction.
-
-    Both consumers ask at the same time, so that the high watermarks add no wait.
-    """
-    asking = started(lambda: _listed(uncommitted, partitions, LATEST, target))
-    try:
-        logs = _watermarks_of_all(client, partitions, target)
-        high_watermarks = asking.result()
-        for partition in logs.keys() - high_watermarks.keys():
-            _, high_watermarks[partition] = watermarks(uncommitted, partition, target)
-    finally:
-        asking.exception()  # This waits until the thread no longer uses the consumer.
-        clients.close(uncommitted)
+    """Return each partition's first and last stable offset, and those with an open transaction."""
+    logs = _watermarks_of_all(client, partitions, target)
 
     def ask_again(some: list[TopicAndPartition]) -> dict[TopicAndPartition, int]:
         return _listed(client, some, LATEST, target)
 
     ends = {partition: end for partition, (_, end) in logs.items()}
-    held_up = await_stable_offsets(ends, high_watermarks, ask_again)
+    held_up = await_stable_offsets(ends, _high_watermarks(client, ends, target), ask_again)
     return {partition: (logs[partition][0], end) for partition, end in ends.items()}, held_up
+
+
+def _high_watermarks(
+    client: Consumer, ends: dict[TopicAndPartition, int], target: Target
+) -> dict[TopicAndPartition, int]:
+    """Fetch once at each partition's end, and return the high watermarks of the responses.
+
+    librdkafka lists only last stable offsets for a reader of committed records, and a second
+    consumer would cost connections, threads and a login. The result only serves a warning, so a
+    failure is no error: the high watermark is then negative.
+    """
+    from confluent_kafka import KafkaException, TopicPartition
+
+    unanswered = set(ends)
+    deadline = time.monotonic() + min(target.timeout_s, FETCH_AT_END_S)
+    client.assign([TopicPartition(*partition, end) for partition, end in ends.items()])
+    with suppress(KafkaException):
+        while unanswered and time.monotonic() < deadline:
+            unanswered.difference_update(map(partition_of, arrived(client, len(ends))))
+    high_watermarks = {partition: fetched_watermarks(client, partition)[1] for partition in ends}
+    client.assign([])
+    return high_watermarks
 
 
 def named(partitions: Iterable[TopicAndPartition], with_topics: bool) -> str:

@@ -5,16 +5,18 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
 from cli.commands.consume import watched
-from cli.records.ranges import watermarks
+from cli.records.ranges import RecordSelection, ranges_of, watermarks
 from cli.shared_options import Address, Target
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.progress import ReachabilityReporter
 from partitions.tools.errors import Failed
+from partitions.tools.librdkafka import clients
 
 PLACE = ("t", 0)
 
@@ -85,3 +87,28 @@ def test_a_reader_that_has_left_ends_it_though_no_record_comes() -> None:
         for batch in watched(silence(), interrupts, ReachabilityReporter(()), sink):
             assert batch == []
     assert asked == 3
+
+
+@pytest.mark.parametrize("option", ["--until-end", "--last=5", "--offset=-5 --until-end"])
+def test_a_read_that_ends_needs_only_one_consumer(quorate, mock, monkeypatch, option):
+    topic = f"one-consumer-{len(option)}"
+    mock.create(topic)
+    mock.fill(topic, 1, [b"only"])
+    new_consumer = Mock(wraps=clients.new_consumer)
+    monkeypatch.setattr(clients, "new_consumer", new_consumer)
+    patient = ("-X", "fetch.wait.max.ms=50000")  # The fetch at the end must not hold up the read.
+    result = quorate("consume", topic, "-b", mock.bootstrap, *patient, *option.split())
+    assert (result.code, result.out, new_consumer.call_count) == (0, "only\n", 1), result.err
+
+
+@pytest.mark.parametrize("outcome", [lambda *_: [], KafkaException(KafkaError._TRANSPORT)])
+def test_high_watermarks_that_cannot_be_fetched_fail_nothing(outcome):
+    client = Mock()
+    client.get_watermark_offsets.side_effect = lambda _, cached=False, timeout=0: (
+        (-1001, -1001) if cached else (0, 3)
+    )
+    client.consume.side_effect = outcome
+    wanted = RecordSelection(("t",), until_end=True)
+    target = Target((Address("127.0.0.1", 1),), 0.01)
+    assert ranges_of(client, [("t", 0)], wanted, target) == ({("t", 0): range(3)}, {})
+    client.consume.assert_called()

@@ -228,3 +228,15 @@ def test_the_end_needs_no_broker_if_all_commits_were_confirmed(error, offset, le
     reader.settings()["on_commit"](error, [TopicPartition("t", 0, offset)])
     reader.commit_printed(member, TARGET)
     assert member.commits == left
+
+
+def test_until_end_does_not_chase_the_end_of_a_busy_partition():
+    member = Member([Event(0)])
+    member.watermarks = (0, 2)
+    reader, source = reading(member, until_end=True)
+    next(source)
+    member.values, member.watermarks = [Event(1), Event(2, end=True), Event(2)], (0, 9)
+    assert [event.offset() for event in next(source)] == [1, 2]
+    assert next(source, None) is None
+    reader.commit_printed(member, TARGET)
+    assert (member.commits[-1], reader.cut_short()) == ({0: 3}, {})
