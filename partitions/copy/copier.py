@@ -182,6 +182,8 @@ class Copier:
         self._read_bytes = min(READ_BYTES, bytes_per_second or READ_BYTES)
         self._is_doubted = False
         """Whether the current cycle's description is doubted."""
+        self._skipped: dict[str, str] = {}
+        """Maps the name of each topic that `_describe` keeps from being read to the reason."""
         self._faults: list[CopyFault] = []
         self._purges: list[CopyFault] = []
         self._later_spans: dict[SourcePartition, OffsetSpan] = {}
@@ -398,6 +400,8 @@ class Copier:
         text = "this user may no longer describe it, so its copy stays as it was"
         causes |= dict.fromkeys(await self._source.hidden(unlisted), (CopyFaultKind.HIDDEN, text))
         causes |= dict.fromkeys(description.unreadable, (CopyFaultKind.HIDDEN, UNREADABLE))
+        for name in sorted(self._skipped.keys() - listed):
+            causes[name] = CopyFaultKind.UNAVAILABLE, self._skipped[name]
         self._faults += [
             CopyFault(kind=kind, topic=name, partition=None, start=0, end=-1, text=text)
             for name, (kind, text) in causes.items()
@@ -414,6 +418,7 @@ class Copier:
             if span is None:
                 offset = known.offset if known else 0
                 text = f"it has no leader that answers, so offsets from {offset} on are not copied"
+                text = self._skipped.get(topic.name, text)
                 self._report(
                     topic,
                     topic_partition.partition,

@@ -50,11 +50,18 @@ def make_point(
     if before and hidden:
         positions = {**positions_of(before), **positions}
         groups = _with_offsets(groups, before.description.groups, hidden)
-    if before and description.missing_groups is not None:
+    if before and (description.missing_groups is not None or description.is_doubted):
         groups = _with_missing_groups(groups, description, before, last_points)
+    described = {topic.id: topic for topic in description.topics}
+    if before and description.is_doubted:
+        # A topic that is selected again keeps all of its last point, which a prune may remove.
+        for saved in _left_out_topics(before, last_points):
+            if saved.id in described:
+                earlier[saved.id] = saved
+                described[saved.id] = _with_later_ends(saved, described[saved.id])
     topics = [
         _as_copied(topic, positions, earlier.get(topic.id), decided)
-        for topic in (*description.topics, *hidden.values())
+        for topic in (*described.values(), *hidden.values())
     ]
     copies = {
         topic.id: [
@@ -115,8 +122,8 @@ def with_earlier_state(doubted: ClusterDescription, before: RecoveryPoint) -> Cl
     described = {topic.id: topic for topic in doubted.topics}
     topics = [_with_later_ends(topic, described.get(topic.id)) for topic in earlier.topics]
     names = {topic.name for topic in topics}
-    deleted = {each.id for each in before.deleted}
-    topics += [t for t in doubted.topics if t.name not in names and t.id not in deleted]
+    skipped = skipped_topics(doubted, before)
+    topics += [t for t in doubted.topics if t.name not in names and t.name not in skipped]
     names |= {topic.name for topic in topics}
     return replace(
         earlier,
@@ -124,11 +131,42 @@ def with_earlier_state(doubted: ClusterDescription, before: RecoveryPoint) -> Cl
         topics=sorted(topics, key=lambda topic: topic.name),
         omitted=list(dict.fromkeys([*earlier.omitted, str(DOUBT)])),
         denied=list(dict.fromkeys([*earlier.denied, str(DOUBT)])),
-        left_out=sorted({*earlier.left_out, *doubted.left_out} - names),
+        left_out=sorted({*earlier.left_out, *doubted.left_out} - names - skipped.keys()),
         unnamed=[each.name for each in before.deleted if each.is_kept],
         unreadable=sorted({*earlier.unreadable, *doubted.unreadable} - names),
         is_doubted=True,
     )
+
+
+def skipped_topics(doubted: ClusterDescription, before: RecoveryPoint) -> dict[str, str]:
+    """Return the reason, by topic name, for each topic in which the `doubted` source contradicts
+    the recovery point `before`. It is unknown which of them is right, so these are not read."""
+    saved = {topic.name: topic.id for topic in before.description.topics}
+    deleted = {each.id for each in before.deleted if not each.is_left_out}
+    unlisted = saved.keys() - {topic.name for topic in doubted.topics}
+    text = "the source does not list it, or it is not selected, so its copy stays as it was"
+    reasons = dict.fromkeys(unlisted, text)
+    for topic in doubted.topics:
+        if saved.get(topic.name, topic.id) != topic.id:
+            reason = "the backup has another topic of this name"
+        elif topic.id in deleted:
+            reason = "the last recovery point lists it as deleted"
+        else:
+            continue
+        reasons[topic.name] = (
+            f"it is not saved while the source may be out of date, because {reason}; "
+            "to save it now, make a first backup to a new URL"
+        )
+    return reasons
+
+
+def _left_out_topics(
+    before: RecoveryPoint, last_points: Mapping[str, RecoveryPoint]
+) -> Iterator[SourceTopic]:
+    """Yield the topics that `before` lacks, as their last points among `last_points` have them."""
+    for key, point in last_points.items():
+        ids = {each.id for each in before.deleted if each.last_point == key}
+        yield from (topic for topic in point.description.topics if topic.id in ids)
 
 
 def _with_later_ends(saved: SourceTopic, doubted: SourceTopic | None) -> SourceTopic:
@@ -252,12 +290,14 @@ def _with_missing_groups(
     """Return `groups`, extended by the earlier offsets of those whose coordinators did not answer.
 
     The source was asked for each group of `before`, but not for those of the `last_points`. So any
-    of the latter that it did not describe may be missing.
+    of the latter that it did not describe may be missing. All are, if the source is doubted.
     """
     ids, missing = {topic.id for topic in description.topics}, set(description.missing_groups or ())
     kept = [group for group in before.description.groups if group.name in missing]
     groups = _with_offsets(groups, kept, ids)
     described = {group.name for group in description.groups if group.offsets}
+    if description.is_doubted:
+        described.clear()
     for key, point in last_points.items():
         back = {each.id for each in before.deleted if each.last_point == key}
         kept = [group for group in point.description.groups if group.name not in described]

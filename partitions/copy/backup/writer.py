@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from partitions.client import Client, Network
 from partitions.copy.backup.cycles import Outdated
-from partitions.copy.backup.points import positions_of, with_earlier_state
+from partitions.copy.backup.points import positions_of, skipped_topics, with_earlier_state
 from partitions.copy.backup.repository import ObjectAccessDenied
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.cluster.source import ClusterSource
@@ -110,10 +110,12 @@ class BackupWriter(Copier):
 
     async def _describe(self) -> ClusterDescription:
         description, before = await super()._describe(), self.target.cycles.point
+        self._skipped = {}
         if not description.is_doubted or before is None:
             return description
         if self.target.is_full:
             raise CopyUnavailable(f"{DOUBT.text}, so --full has to wait; leave it out until then")
+        self._skipped = skipped_topics(description, before)
         return with_earlier_state(description, before)
 
     def _may_finish(self) -> bool:

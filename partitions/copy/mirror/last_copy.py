@@ -47,26 +47,20 @@ class LastCopy(Mirror):
         network, fewest_unread = self._network, inf
         give_up_s = began_s + self._patience_s
         while True:
-            cycle_began_s = network.now_s()
             try:
                 done = await self.cycle()
             except (ClientError, CopyUnavailable) as error:
                 is_lasting = isinstance(error, ClientError) and not error.retriable
-                if is_lasting or not self._has_time(cycle_began_s, give_up_s):
+                if is_lasting or network.now_s() + PAUSE_S >= give_up_s:
                     raise
             else:
                 left = len(unread(done))
                 if done.bytes and left < fewest_unread:
                     give_up_s = network.now_s() + self._patience_s
                 fewest_unread = min(fewest_unread, left)
-                if not left or not self._has_time(cycle_began_s, give_up_s):
+                if not left or network.now_s() + PAUSE_S >= give_up_s:
                     return done
             await network.sleep(PAUSE_S)
-
-    def _has_time(self, cycle_began_s: float, give_up_s: float) -> bool:
-        """Return whether a further cycle ends before `give_up_s`, if it is as long as the last."""
-        now_s = self._network.now_s()
-        return now_s + PAUSE_S + (now_s - cycle_began_s) < give_up_s
 
 
 def unread(done: CopyCycle) -> list[CopyFault]:
@@ -75,13 +69,16 @@ def unread(done: CopyCycle) -> list[CopyFault]:
 
 
 def without_silent_brokers(client: Client) -> Client:
-    """Return a new client of the same cluster, which waits only once for a silent broker."""
+    """Return a new client of the same cluster, which gives up a silent broker for good."""
     network = _ImpatientNetwork(client.network)
     return Client(network, client.routes.bootstrap, timeout_s=client.timeout_s, retry=client.retry)
 
 
 class _ImpatientNetwork:
-    """A `Network` in which all connections to a broker fail once one of them has timed out."""
+    """A `Network` in which all connections to a broker fail once opening one has timed out.
+
+    A request that times out does not count, because a short outage of the network causes that too.
+    """
 
     def __init__(self, network: Network) -> None:
         self._network = network
@@ -127,13 +124,7 @@ class _ImpatientConnection:
     async def request(
         self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False
     ) -> R:
-        try:
-            return await self._connection.request(request, version, timeout_s, alone)
-        except TimeoutError:
-            # A broker forwards DescribeQuorum, so that only shows that the controller is silent.
-            if request.API_KEY is not wire.ApiKey.DESCRIBE_QUORUM:
-                self._silent.add(self._address)
-            raise
+        return await self._connection.request(request, version, timeout_s, alone)
 
     def close(self) -> None:
         self._connection.close()

@@ -199,7 +199,13 @@ class Promotion:
             mirror.target.differences.clear()
             if names and not dry_run:
                 await mirror.cycle()
-            outcome = await self._compare(source, mirror, before, mirrored, names)
+            try:
+                outcome = await self._compare(source, mirror, before, mirrored, names)
+            except CopyUnavailable as error:  # The source is doubted, and may recover.
+                if self._network.now_s() >= give_up_s:
+                    raise
+                self._waits_for = str(error)
+                continue
             is_lasting = outcome.is_stopped or outcome.is_split
             if not outcome.obstacles or is_lasting or self._network.now_s() >= give_up_s:
                 return outcome

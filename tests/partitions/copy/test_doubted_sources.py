@@ -181,6 +181,64 @@ def test_a_backup_keeps_all_that_it_has_and_gains_the_readable_records():
     assert restored == [[b"a", b"b", b"b"], [b"a"], [b"a", b"b"]]
 
 
+def test_a_backup_names_each_topic_that_it_skips_with_the_reason():
+    site = Survivor()
+    site.run(site.lose_majority())
+    texts = {fault.topic: fault.text for fault in site.run(site.writer.cycle()).faults}
+    assert "another topic of this name" in texts["anew"] and "new URL" in texts["anew"]
+    assert "lists it as deleted" in texts["deleted"] and "new URL" in texts["deleted"]
+    assert "does not list it" in texts["late"]
+
+
+@pytest.mark.parametrize("has_less", [False, True])
+def test_a_topic_that_is_selected_again_is_saved_and_loses_nothing(has_less):
+    pair = Pair()
+    pair.run(pair.topic("other"))
+    rewind = pair.run(snapshot(pair))
+    pair.run(pair.write("t", b"e"))
+    pair.commit(3)
+    pair.run(pair.backup())
+    pair.run(pair.backup(topics=["other"]))
+    if not has_less:
+        pair.run(pair.write("t", b"f"))
+    expected = pair.run(values(pair.old, "t"))
+    if has_less:
+        pair.run(rewind())
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(CurrentBroker, "is_doubted", True)
+        writer = pair.process().backup()
+        assert only_waits(pair.run(writer.cycle()))
+    saved = {t.name: t.partitions for t in writer.target.cycles.point.description.topics}
+    assert saved["t"][0].end == (5 if has_less else 6)
+    pair.run(pruning.prune(pair.process().repository, before_ms=None))
+    pair.run(pair.restore(topics={"t": "t2"}))
+    assert pair.run(values(pair.new, "t2")) == expected
+    assert pair.run(committed(pair.new, "g"))[PLACE._replace(topic="t2")] == 3
+
+
+@pytest.mark.parametrize("doubt_ends", [False, True])
+def test_a_promotion_waits_for_a_doubt_that_begins_meanwhile(doubt_ends, monkeypatch):
+    pair = Pair()
+    process, began_ms = pair.process(), pair.now_ms()
+    pair.run(pair.write("t", b"e"))
+
+    async def doubt():
+        until_ms = began_ms + (15_000 if doubt_ends else 100_000)
+        monkeypatch.setattr(
+            CurrentBroker, "is_doubted", property(lambda _: pair.now_ms() < until_ms)
+        )
+
+    process.before["FETCH"] = doubt
+    promotion = Promotion(process.client(pair.source), process.client(pair.target), everything)
+    if doubt_ends:
+        outcome = pair.run(promotion.run(30))
+        assert outcome.is_open and outcome.obstacles == []
+    else:
+        with pytest.raises(CopyUnavailable, match="may be out of date"):
+            pair.run(promotion.run(30))
+        assert pair.now_ms() - began_ms >= 30_000, "simulated time"
+
+
 def test_a_first_backup_and_a_forced_promotion_take_the_readable_records():
     site = Survivor()
     site.run(site.lose_majority())
@@ -194,7 +252,8 @@ def test_a_first_backup_and_a_forced_promotion_take_the_readable_records():
     source, target = process.client(site.source), process.client(site.target)
     outcome = site.run(Promotion(source, target, everything).run(0, force=True))
     assert outcome.is_open and DOUBT.text in outcome.obstacles[0]
-    assert site.now_ms() - began_ms < 2000 * source.retry.timeout_s, "simulated time"
+    # One timeout without progress lies between the first cycle and the start of the last one.
+    assert site.now_ms() - began_ms < 2500 * source.retry.timeout_s, "simulated time"
     assert site.run(values(site.new, "alone")) == [b"a", b"b"]
     assert [user.user for user in site.run(site.standby())[-1]] == ["hired"]
 
@@ -274,6 +333,7 @@ OTHER_LOG = partial(
     test_a_doubted_log_that_differs_neither_stops_a_mirror_nor_replaces_a_backup, True
 )
 WITHOUT_GROUPS = test_a_survivor_is_doubted_also_if_there_never_was_a_coordinator
+SELECTED_AGAIN = partial(test_a_topic_that_is_selected_again_is_saved_and_loses_nothing, True)
 MUTANTS = [
     (describing.describe_cluster, "if broker.is_doubted:", "if False:", MIRROR),
     (CurrentBroker._chosen, " or self._choice[1].is_closed", "", partial(MIRROR, "DESCRIBE_ACLS")),
@@ -285,7 +345,8 @@ MUTANTS = [
     (current_broker._is_confirmed, "2 * len(confirming)", "9 * len(confirming)", WITHOUT_GROUPS),
     (points.with_earlier_state, "earlier = before.description", "earlier = doubted", BACKUP),
     (BackupTarget.finish, "before | files", "files", BACKUP),
-    (points.with_earlier_state, " and t.id not in deleted", "", BACKUP),
+    (points.with_earlier_state, " and t.name not in skipped", "", BACKUP),
+    (points.make_point, "if saved.id in described:", "if False:", SELECTED_AGAIN),
 ]
 
 

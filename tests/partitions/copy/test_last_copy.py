@@ -89,3 +89,33 @@ def test_a_source_that_is_gone_is_waited_for_once():
     obstacles, seconds = site.force()
     assert "near-0: offsets from 1 on may be missing" in obstacles
     assert seconds < len(site.source.bootstrap) * site.client.timeout_s + STEPS_S
+
+
+def test_a_cycle_that_took_longer_than_the_timeout_is_repeated_after_progress():
+    site = Behind()
+    site.source.brokers[3].kill()
+
+    async def restart_during_a_long_cycle():
+        site.source.start()
+        await pause(site.promoter.client(site.target), site.client.retry.timeout_s)
+
+    site.promoter.before["FETCH"] = restart_during_a_long_cycle
+    assert site.force()[0] == []
+    assert site.run(values(site.new, "far")) == [b"a", b"b"]
+
+
+def test_a_broker_that_missed_one_request_is_asked_again():
+    site = Behind()
+
+    async def heal():
+        await pause(site.old, site.client.timeout_s + 0.5)
+        site.source.heal()
+
+    async def interrupt():
+        for node in site.source.brokers:
+            site.silence(node)
+        site.source.spawn(heal())
+
+    site.promoter.before["LIST_OFFSETS"] = interrupt
+    site.force()
+    assert [site.run(values(site.new, name)) for name in ("near", "far")] == [[b"a", b"b"]] * 2
