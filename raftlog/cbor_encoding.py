@@ -22,4 +22,26 @@ ENCODERS: Final[dict[type[Any], Callable[[Any, Any], None]]] = {
     str: cbor2.CBOREncoder.encode_string,
 }
 
-encode_cbor: Final[Callable[[object], bytes]] = partial(cbor2.dumps, encoders=ENCODERS)
+
+class _WithNamedTuples(dict[type[Any], Callable[[Any, Any], None]]):
+    """Adds the encoder of each named tuple at its first use. cbor2 drops no exception from here."""
+
+    def __missing__(self, kind: type[Any]) -> Callable[[Any, Any], None]:
+        if not issubclass(kind, tuple):
+            raise KeyError(kind)  # cbor2 takes its own encoder
+        self[kind] = cbor2.CBOREncoder.encode_array
+        return self[kind]
+
+
+_ALL_ENCODERS: Final = _WithNamedTuples(
+    {
+        **ENCODERS,
+        # These would be slower through `__missing__`.
+        bool: cbor2.CBOREncoder.encode_bool,
+        float: cbor2.CBOREncoder.encode_float,
+        dict: cbor2.CBOREncoder.encode_map,
+        type(None): lambda encoder, value: encoder.encode_none(),
+    }
+)
+
+encode_cbor: Final[Callable[[object], bytes]] = partial(cbor2.dumps, encoders=_ALL_ENCODERS)

@@ -5,21 +5,23 @@ whatever that thread is doing. A handler may raise anything: a time limit often 
 which is an OSError, and looks like the failure of a disk or a socket. So the traceback decides, and
 not the type.
 
-Nothing here runs until something is raised.
+Nothing here runs until something is raised. And nothing may run the program's code, which could
+raise in turn: even `isinstance` does, for example with a dead `weakref.proxy`.
 """
 
 from __future__ import annotations
 
-import signal
-from inspect import getargvalues
+import _signal  # type: ignore[import-not-found]
+from inspect import CO_OPTIMIZED, getargvalues
 from itertools import islice, pairwise
 from traceback import walk_tb
-from types import FrameType
+from types import FrameType, FunctionType, MethodType
+from typing import Any
 
 
 def is_interruption(error: BaseException) -> bool:
     """Return whether `error` may have been raised at a line that cannot fail by itself."""
-    if isinstance(error, MemoryError) or not isinstance(error, Exception):
+    if issubclass(type(error), MemoryError) or not issubclass(type(error), Exception):
         return True
     return signal_exception(error) is not None
 
@@ -60,19 +62,24 @@ def _find(error: BaseException, seen: set[int], *, with_contexts: bool) -> BaseE
         if _is_from_handler(candidate):
             return candidate
         if with_contexts:
-            waiting.append(candidate.__context__)
-        waiting.append(candidate.__cause__)
-        if isinstance(candidate, BaseExceptionGroup):
-            waiting += candidate.exceptions
+            waiting.append(_field(candidate, "__context__"))
+        waiting.append(_field(candidate, "__cause__"))
+        if issubclass(type(candidate), BaseExceptionGroup):
+            waiting += _field(candidate, "exceptions", BaseExceptionGroup)
     return None
 
 
+def _field(error: BaseException, name: str, base: type = BaseException) -> Any:
+    """Read a field of the built-in class `base`, whatever the class of `error` overrides."""
+    return vars(base)[name].__get__(error)
+
+
 def _is_from_handler(error: BaseException) -> bool:
-    if isinstance(error, KeyboardInterrupt):  # Python's own handler has no frame.
+    if issubclass(type(error), KeyboardInterrupt):  # Python's own handler has no frame.
         return True
     # The first frame has caught the exception, and may still run. Reading its variables would copy
     # them, the exception included, and so make a cycle that keeps the frame's buffers alive.
-    frames = islice(walk_tb(error.__traceback__), 1, None)
+    frames = islice(walk_tb(_field(error, "__traceback__")), 1, None)
     return any(_is_handler(frame) for frame, _ in frames)
 
 
@@ -84,15 +91,17 @@ def _is_handler(frame: FrameType) -> bool:
     ordinary call of the same function. A debugger's trace function, which interrupts in the same
     way, gets that frame and the name of an event.
     """
+    if not frame.f_code.co_flags & CO_OPTIMIZED:
+        return False  # The body of a class or module, whose variables may be in any mapping.
     names, starred, _, variables = getargvalues(frame)
     arguments = [variables.get(name) for name in names]
-    if starred is not None and isinstance(variables.get(starred), tuple):
+    if starred is not None and type(variables.get(starred)) is tuple:
         arguments += variables[starred]
     for first, second in pairwise(arguments):
-        if isinstance(second, FrameType) and type(first) is int:
+        if type(second) is FrameType and type(first) is int:
             if second is frame.f_back or _is_installed(frame):
                 return True
-        elif isinstance(first, FrameType) and first is frame.f_back and type(second) is str:
+        elif type(first) is FrameType and first is frame.f_back and type(second) is str:
             return second in ("call", "line", "return", "exception", "opcode")
     # A handler may have deleted its unused arguments.
     has_deleted = any(name not in variables for name in [*names, starred] if name is not None)
@@ -100,5 +109,9 @@ def _is_handler(frame: FrameType) -> bool:
 
 
 def _is_installed(frame: FrameType) -> bool:
-    handlers = map(signal.getsignal, signal.valid_signals())
-    return any(getattr(handler, "__code__", None) is frame.f_code for handler in handlers)
+    # `signal.getsignal` would call the handler's `__hash__`, `__eq__` and `__repr__`.
+    for handler in map(_signal.getsignal, _signal.valid_signals()):
+        function = handler.__func__ if type(handler) is MethodType else handler
+        if type(function) is FunctionType and function.__code__ is frame.f_code:
+            return True
+    return False

@@ -12,11 +12,12 @@ whose size was limited and whose checksum was verified.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any, ClassVar, Final, NoReturn
 
 import cbor2
 
+from raftlog.interruptions import raise_if_from_signal
 from raftlog.types import Buffer
 
 _NEGATIVE, _TEXT, _MAP = 1, 3, 5
@@ -44,26 +45,28 @@ def _refuse_tag(*_: object) -> NoReturn:
     raise InvalidCbor("tags are not allowed here")
 
 
-class _NoTags(Mapping[int, Any]):
-    """Replaces cbor2's table of tag decoders, and refuses each tag before its content is read."""
+class _NoTags(dict[int, Any]):
+    """Replaces cbor2's table of tag decoders, and refuses each tag before its content is read.
 
-    def __init__(self, *allowed: int) -> None:
-        self._allowed = allowed
+    It is a dict, because cbor2 checks any other mapping with Python code, and drops the exception
+    that a signal handler raises there.
+    """
 
-    def __getitem__(self, tag: int) -> Any:
-        if tag in self._allowed:
+    def __missing__(self, tag: int) -> Any:
+        return _refuse_tag
+
+
+class _OnlyBignums(dict[int, Any]):
+    """Like `_NoTags`, but allows the two tags of large integers."""
+
+    def __missing__(self, tag: int) -> Any:
+        if tag in (2, 3):
             raise KeyError(tag)  # cbor2 takes its own decoder
         return _refuse_tag
 
-    def __iter__(self) -> Iterator[int]:
-        return iter(())
-
-    def __len__(self) -> int:
-        return 1
-
 
 _NO_TAGS: Final = _NoTags()
-ONLY_BIGNUMS: Final = _NoTags(2, 3)
+ONLY_BIGNUMS: Final = _OnlyBignums()
 """Pass this as `tags` to `decode_stored` to allow integers of any size, and no other tags."""
 
 
@@ -85,6 +88,7 @@ def decode_stored(data: Buffer, *, depth_max: int, tags: Mapping[int, Any] = _NO
             strict_hashable_types=tags is _NO_TAGS or tags is ONLY_BIGNUMS,
         )
     except (cbor2.CBORError, TypeError, ValueError, OverflowError) as error:
+        raise_if_from_signal(error)  # cbor2 wraps whatever the decoder of a tag raises
         raise InvalidCbor(f"malformed: {error}") from error
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import signal
 import sys
+import weakref
+from collections import namedtuple
 from functools import partial
 from random import Random
 
@@ -15,6 +17,7 @@ from raftlog.cbor_encoding import encode_cbor
 from raftlog.errors import Interrupted
 from raftlog.interruptions import hidden_signal_exception, is_interruption, signal_exception
 from raftlog.testing.disk import VirtualDisk
+from raftlog.untrusted_cbor import ONLY_BIGNUMS, decode_stored
 from raftlog.wal import Wal
 from tests.raftlog.signals import TimeLimit, raise_in_handler, run_handler
 
@@ -89,21 +92,100 @@ def test_a_program_may_fail_by_itself_while_it_handles_a_signal():
     assert hidden_signal_exception(own, None) is earlier
 
 
+def test_nothing_of_the_program_runs_while_its_exception_is_inspected():
+    used = []
+
+    class Watched:
+        def __getattribute__(self, name):
+            used.append(name)
+            return object.__getattribute__(self, name)
+
+        def __repr__(self):
+            used.append("repr")
+            return "watched"
+
+        def __call__(self, number, frame):
+            pass
+
+    class WatchedError(Watched, ExceptionGroup):
+        pass
+
+    class Namespace(dict):
+        def __delitem__(self, name):
+            used.append(name)
+
+    class Prepared(type):
+        @classmethod
+        def __prepare__(cls, name, bases):
+            return Namespace()
+
+    def fail(watched, dead, deleted, *rest):
+        del deleted
+        rest = watched  # noqa: F841
+        raise WatchedError("", [KeyError()])
+
+    def define():
+        class Defined(metaclass=Prepared):
+            def method(self):
+                return super()
+
+            fail(Watched(), weakref.proxy(Alarm()), None)
+
+    before = signal.signal(signal.SIGUSR1, Watched())
+    try:
+        error = caught(define)
+        used.clear()
+        assert not is_interruption(error)
+        assert hidden_signal_exception(error, None) is None
+        assert used == []
+    finally:
+        signal.signal(signal.SIGUSR1, before)
+
+
 def test_the_boundary_does_not_keep_a_signal_from_the_program():
     with pytest.raises(TimeLimit):
         Boundary(lambda: 0).run("duty", run_handler, plain)
 
 
-def test_cbor_is_encoded_as_usual_but_without_python_code_that_a_signal_could_interrupt():
-    value = (2**70, -1, [True, None, 1.5, "é", (b"", [])], {"a": [1]})
-    events = []
-    sys.setprofile(lambda frame, event, argument: events.append(event))
+def test_cbor_is_encoded_as_usual_and_loses_no_signal_in_any_python_code_that_it_runs():
+    named = namedtuple("Named", "first second")(1, ())
+    value = (2**70, -1, [True, None, 1.5, "é", (b"", [])], {"a": [1]}, named, bytearray(1))
+    calls = []
+
+    def interrupt(frame, event, argument):
+        if event == "call" and frame.f_code not in calls:
+            calls.append(frame.f_code)
+            raise_in_handler(TimeLimit())
+
+    raised, encoded = 0, None
+    while encoded is None:
+        sys.setprofile(interrupt)
+        try:
+            encoded = encode_cbor(value)
+        except TimeLimit:
+            raised += 1
+        finally:
+            sys.setprofile(None)
+    assert raised == len(calls)
+    assert encoded == cbor2.dumps(value)
+
+
+@pytest.mark.parametrize("options", [{}, {"tags": ONLY_BIGNUMS}], ids=["no tags", "bignums"])
+def test_cbor_is_decoded_without_python_code_that_a_signal_could_interrupt(options):
+    called = set()
+    sys.setprofile(lambda frame, event, argument: called.add(frame.f_code.co_name))
     try:
-        encoded = encode_cbor(value)
+        decode_stored(b"\x81\x01", depth_max=4, **options)
     finally:
         sys.setprofile(None)
-    assert "call" not in events
-    assert encoded == cbor2.dumps(value)
+    assert called <= {"decode_stored", sys._getframe().f_code.co_name}
+
+
+@pytest.mark.parametrize("kind", [SystemExit, TimeLimit])
+def test_a_signal_in_the_decoder_of_a_tag_is_not_taken_for_invalid_cbor(kind):
+    tags = {99: lambda *arguments: raise_in_handler(kind())}
+    with pytest.raises(kind):
+        decode_stored(cbor2.dumps([cbor2.CBORTag(99, 1)]), depth_max=4, tags=tags)
 
 
 def test_a_wal_writes_nothing_after_an_interrupted_write(monkeypatch):

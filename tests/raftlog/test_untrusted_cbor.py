@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftlog.untrusted_cbor import InvalidCbor, decode_plain, decode_stored
+from raftlog.untrusted_cbor import ONLY_BIGNUMS, InvalidCbor, decode_plain, decode_stored
 from tests.own_process import in_own_process
 
 leaves = (
@@ -118,3 +118,15 @@ def test_lengths_beyond_the_end_and_bombs_allocate_nothing(head: bytes) -> None:
 def test_stored_data_is_bounded_too(data: bytes) -> None:
     with pytest.raises(InvalidCbor, match="malformed"):
         decode_stored(data, depth_max=4)
+
+
+@pytest.mark.parametrize("options", [{}, {"tags": ONLY_BIGNUMS}], ids=["no tags", "bignums"])
+def test_every_tag_is_refused(options):
+    for tag in [*range(1100), 43000, 55799, 2**64 - 1]:
+        data = cbor2.dumps(cbor2.CBORTag(tag, b"\x01"))
+        if options and tag in (2, 3):
+            assert decode_stored(data, depth_max=4, **options) in (1, -2)
+            continue
+        with pytest.raises(InvalidCbor) as refusal:
+            decode_stored(data, depth_max=4, **options)
+        assert "tags are not allowed" in str(refusal.value.__cause__.__cause__)
