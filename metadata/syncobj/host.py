@@ -159,6 +159,9 @@ class SyncObjHost:
         self.store: LocalStore | None = None
         """The member whose Raft log replicates the calls; None until it is open."""
         self.is_ready = False
+        """Whether the program has been told that the member has caught up."""
+        self._has_caught_up = False
+        self._caught_up = Wake()
         self.failure: BaseException | None = None
         """Why the member accepts no further calls, once it has stopped."""
         self.state = _STATES[Role.FOLLOWER]
@@ -330,15 +333,20 @@ class SyncObjHost:
             except Exception:
                 log.exception("_onTick has failed")
             await trio.sleep(self.conf.autoTickPeriod)
+        # A signal may interrupt the tick that passes on the news, so repeat it until it arrives.
+        await self._caught_up.wait()
+        while not self.is_ready:
+            await trio.sleep(self.conf.autoTickPeriod)
+            self._tell_program(self._announce_ready)
         await trio.sleep_forever()
 
     async def _apply_changes(self, store: LocalStore) -> None:
         """Apply the queued changes of membership one by one, once the member is ready."""
         while True:
             await self._changes_due.wait()
-            if not self.is_ready:
+            if not self._has_caught_up:
                 self._refuse_without_leader(store)
-            while self.is_ready and (queued := self._next_change()):
+            while self._has_caught_up and (queued := self._next_change()):
                 await self._apply_change(store, *queued)
 
     def _next_change(self) -> tuple[MembershipChange, OnDone] | None:
@@ -364,9 +372,16 @@ class SyncObjHost:
             self._refuse(FAIL_REASON.MISSING_LEADER)
 
     def _ready(self) -> None:
-        self.is_ready = True
+        self._has_caught_up = True
+        self._caught_up.set()
         self._changes_due.set()
-        self._tell_program(self.conf.onReady)
+        self._tell_program(self._announce_ready)
+
+    def _announce_ready(self) -> None:
+        """Run in the program's thread, so that no tick ends between `isReady()` and `onReady`."""
+        if not self.is_ready:
+            self.is_ready = True
+            tell(self.conf.onReady)
 
     def _tell_program(self, callback: Callable[..., object] | None, *what: Any) -> None:
         if callback is not None:

@@ -15,7 +15,7 @@ import trio
 
 from raftlog.errors import Interrupted
 from raftlog.host import poller
-from raftlog.interruptions import is_interruption
+from raftlog.interruptions import is_interruption, raise_if_from_signal
 
 T = TypeVar("T")
 Main = Callable[[], Awaitable[None]]
@@ -97,6 +97,7 @@ class _Job(Generic[T]):
             if work is not None:
                 self.results.append(work())
         except Exception as error:
+            raise_if_from_signal(error)
             if is_interruption(error):
                 raise
             self.error = error
@@ -126,7 +127,10 @@ class TickedLoop(trio.abc.Instrument):
         """`call(callback, *arguments)` runs a callback of the program, and handles its errors."""
         self._main = main
         self._call = call
+        self._is_started = False
         self._member: threading.Thread | None = None
+        self._first_thread = threading.Lock()
+        """The thread that gets this lock runs the member, and never releases it."""
         self._due: deque[_Job[Any] | Callable[[], None]] = deque()
         """Work for the program's thread, in order. The member waits for a job, and not for a
         callback."""
@@ -139,14 +143,15 @@ class TickedLoop(trio.abc.Instrument):
         self.thread: threading.Thread | None = None
 
     def start(self) -> None:
-        """Start the member's thread, which waits for the first tick."""
-        if self._member is None:
-            self._member = threading.Thread(target=self._run, name="syncobj", daemon=True)
-            self._member.start()
+        """Leave the member's thread to the first tick, because the program may fork until then."""
+        self._is_started = True
 
     # --- in the member's thread
 
     def _run(self) -> None:
+        if not self._first_thread.acquire(blocking=False):
+            return
+        self._member = threading.current_thread()
         try:
             trio.run(self._main, instruments=[self])
         finally:
@@ -207,6 +212,9 @@ class TickedLoop(trio.abc.Instrument):
             self.thread = threading.current_thread()
         elif self.thread is not threading.current_thread():
             raise RuntimeError("doTick must always be called in the same thread")
+        # Until a thread runs, each tick starts one: a signal may have interrupted the last attempt.
+        if self._member is None:
+            threading.Thread(target=self._run, name="syncobj", daemon=True).start()
         try:
             self._until_s = until_s = time.monotonic() + max(wait_s, BUSY_S)
             if not self._wakeups.empty():  # left from the last tick
@@ -264,15 +272,18 @@ class TickedLoop(trio.abc.Instrument):
         If another thread drives the loop with `doTick` and is still alive, return at once: that
         thread will finish it. The same holds within a replicated method.
         """
-        if self._member is None:
+        if not self._is_started:
             return
         if self.thread is None or not self.thread.is_alive():
             self.thread = threading.current_thread()
         if self.thread is not threading.current_thread() or self._is_in_job():
             return
-        # After a fork, the member's thread is gone without having ended.
-        while self._due or (self._member.is_alive() and not self._has_ended):
+        while self._due or not self._is_gone():
             self.tick(BUSY_S)
+
+    def _is_gone(self) -> bool:
+        # After a fork, the member's thread is gone without having ended.
+        return self._has_ended or (self._member is not None and not self._member.is_alive())
 
     def _is_in_job(self) -> bool:
         return any(isinstance(work, _Job) and work.is_running for work in self._due.copy())

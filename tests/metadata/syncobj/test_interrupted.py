@@ -9,7 +9,7 @@ from itertools import count
 import pytest
 
 from metadata.syncobj import FAIL_REASON, SyncObj, SyncObjException, replicated
-from metadata.syncobj.objects import OUT_OF_MEMORY
+from metadata.syncobj.objects import OUT_OF_MEMORY, ObjectTable
 from tests.metadata.syncobj.conftest import PATIENCE_S
 from tests.raftlog.signals import LineInterrupter, TimeLimit, raise_in_handler
 
@@ -70,6 +70,34 @@ def test_an_interrupted_method_stops_the_member_and_runs_at_the_next_start(start
 
     program = start(kind=Twins)
     assert (program.first, program.second) == (1, 1)
+
+
+def test_a_tick_raises_the_handler_s_exception_and_not_one_that_wraps_it(start, monkeypatch):
+    def call(objects, calls):
+        try:
+            raise_in_handler(TimeLimit())
+        except TimeLimit as error:
+            raise ValueError from error
+
+    monkeypatch.setattr(ObjectTable, "call", call)
+    with pytest.raises(TimeLimit):
+        answer_of(start(kind=Twins, autoTick=False))
+
+
+def test_the_program_gets_ready_although_a_signal_has_interrupted_the_news(start):
+    heard = []
+    program = start(kind=Twins, autoTick=False, onReady=lambda: heard.append("ready"))
+    host = program._SyncObj__host
+
+    def interrupted():
+        del host._announce_ready
+        raise_in_handler(TimeLimit())
+
+    host._announce_ready = interrupted
+    with pytest.raises(TimeLimit):
+        tick_until(program, program.isReady)
+    tick_until(program, program.isReady)
+    assert heard == ["ready"]
 
 
 def test_a_method_s_own_exit_is_its_result_even_while_the_program_handles_a_signal(start):

@@ -56,6 +56,35 @@ def test_methods_and_callbacks_run_in_the_thread_that_ticks(start: Start) -> Non
     assert program.ticks > 0
 
 
+def test_the_program_is_ready_from_the_call_of_on_ready(start):
+    seen = []
+    program = start(kind=Seen, autoTick=False, onReady=lambda: seen.append(program.isReady()))
+    host = program._SyncObj__host
+    ready, early = host._ready, []
+
+    def catch_up():
+        ready()
+        early.append(program.isReady() and not seen)
+
+    host._ready = catch_up
+    tick_until(program, lambda: seen and early)
+    assert (early, seen) == ([False], [True])
+
+
+def test_no_thread_starts_before_the_first_tick_so_that_the_program_may_fork(start):
+    threads = set(threading.enumerate())
+    program = start(kind=Seen, autoTick=False)
+    assert not program.isReady()
+    assert set(threading.enumerate()) <= threads
+
+
+def test_calls_fail_if_the_program_ends_before_its_first_tick(start):
+    program, reasons = start(kind=Seen, autoTick=False), []
+    program.call(callback=lambda result, reason: reasons.append(reason))
+    program.destroy()
+    assert reasons == [FAIL_REASON.REQUEST_DENIED]
+
+
 def test_what_cannot_be_done_in_that_thread(start: Start) -> None:
     program = start(kind=Seen, autoTick=False)
     tick_until(program, program.isReady)
