@@ -14,10 +14,15 @@ The reference has no callback, which a signal could interrupt too. Whoever renew
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
+from opcode import opname
 from types import MethodType
-from typing import Any
+from typing import Any, Final
 from weakref import ref
+
+_WITH_INSTRUCTIONS: Final = ("BEFORE_WITH", "BEFORE_ASYNC_WITH", "LOAD_SPECIAL")
+"""The instructions by which a `with` statement looks up `__exit__`; the last since Python 3.14."""
 
 
 class Statement:
@@ -28,7 +33,7 @@ class Statement:
         self._alive: Callable[[], object] = lambda: True
 
     def note_exit(self, method: object) -> None:
-        """Note the bound `__exit__` or `__aexit__` that was just looked up."""
+        """Note the bound `__exit__` or `__aexit__` that a `with` statement has just looked up."""
         self._exit = ref(method)
 
     def begin(self, manager: object) -> None:
@@ -46,7 +51,10 @@ class Statement:
 
 
 class NotedExit:
-    """Decorates `__exit__` or `__aexit__`, and shows each lookup to the object's `statement`."""
+    """Decorates `__exit__` or `__aexit__`, and shows a `with`'s lookup to the object's `statement`.
+
+    Any other lookup says nothing about the body: a helper may enter, and drop the method.
+    """
 
     def __init__(self, function: Callable[..., Any]) -> None:
         self._function = function
@@ -55,5 +63,7 @@ class NotedExit:
         if manager is None:
             return self._function
         method = MethodType(self._function, manager)
-        manager.statement.note_exit(method)
+        caller = sys._getframe().f_back
+        if caller and opname[caller.f_code.co_code[caller.f_lasti]] in _WITH_INSTRUCTIONS:
+            manager.statement.note_exit(method)
         return method

@@ -112,10 +112,17 @@ def test_a_lock_whose_body_runs_is_kept_however_it_was_entered(member, monkeypat
         def check():
             gc.collect()
             sweeps.clear()
-            wait_for(lambda: len(sweeps) > 40, PATIENCE_S, "ten sweeps of four blocks")
-            names = ("statement", "stack", "by hand", "decorator")
+            wait_for(lambda: len(sweeps) > 50, PATIENCE_S, "ten sweeps of five blocks")
+            names = ("statement", "stack", "by hand", "helper", "decorator")
             assert all(store.leader(name) for name in names)
 
+        def acquire(manager):
+            leave = manager.__exit__
+            if not manager.__enter__():
+                leave(None, None, None)
+            return manager
+
+        stack.push(acquire(store.lock("helper")))
         stack.enter_context(store.lock("stack"))
         by_hand = store.lock("by hand")
         assert hasattr(by_hand, "__exit__")
