@@ -268,7 +268,10 @@ class RemoteStore(Store):
             return "no longer responds"
         status = Status(*answer.value) if answer.error is None else None
         self._stall.responded(asked_s, status.age_ms if status else None)
-        if self._stall.duration_s >= STALLED_S * self._haste() and not self._is_searching:
+        # A short lease would start a search in an ordinary election. That is harmless, unless its
+        # login keeps the members from checking the passwords of the clients that have to move.
+        haste = self._haste() if self._credentials is None else 1
+        if self._stall.duration_s >= STALLED_S * haste and not self._is_searching:
             self._is_searching = True
             self.nursery.start_soon(self._search)
         if status and status.leader is None and may_move and not self._saving:

@@ -167,6 +167,28 @@ def test_a_user_who_may_not_read_the_probes_key_moves_too(monkeypatch):
     scene.play(main)
 
 
+@pytest.mark.parametrize("phase", [0, 0.4, 0.8, 1.2])
+@pytest.mark.parametrize("is_stalled", [False, True])
+def test_a_short_lease_needs_a_login_elsewhere_for_a_stall_but_not_an_election(
+    monkeypatch, is_stalled, phase
+):
+    scene = Scene(Secured(), monkeypatch)
+
+    async def main():
+        client = await scene.client(credentials=("root", b"root"))
+        async with client.lock("job", ttl=5):
+            await trio.sleep(5 + phase)
+            if is_stalled:
+                scene.lose_requests()
+            else:
+                leader = scene.store.service.nodes[scene.leader].process
+                leader.pause(leader.now_us() + 6_000_000)
+            await trio.sleep(12)
+        assert (scene.dials == {scene.first: 1}) != is_stalled
+
+    scene.play(main)
+
+
 def test_a_client_moves_while_its_login_waits_at_a_stalled_member(monkeypatch):
     scene = Scene(Secured(), monkeypatch)
 
