@@ -124,7 +124,13 @@ class _ImpatientConnection:
     async def request(
         self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False
     ) -> R:
-        return await self._connection.request(request, version, timeout_s, alone)
+        try:
+            return await self._connection.request(request, version, timeout_s, alone)
+        except TimeoutError:
+            # A frozen broker still accepts connections, but does not answer their first request.
+            if request.API_KEY is wire.ApiKey.API_VERSIONS:
+                self._silent.add(self._address)
+            raise
 
     def close(self) -> None:
         self._connection.close()

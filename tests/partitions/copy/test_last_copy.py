@@ -104,6 +104,14 @@ def test_a_cycle_that_took_longer_than_the_timeout_is_repeated_after_progress():
     assert site.run(values(site.new, "far")) == [b"a", b"b"]
 
 
+def test_a_frozen_broker_is_not_waited_for_on_each_new_connection():
+    site = Behind()
+    site.source.brokers[3].process.pause(site.source.reactor.now_us() + 3600_000_000)
+    _, seconds = site.force()
+    assert site.run(values(site.new, "near")) == [b"a", b"b"]
+    assert seconds < site.client.timeout_s + site.client.retry.timeout_s + QUIET_S + STEPS_S
+
+
 def test_a_broker_that_missed_one_request_is_asked_again():
     site = Behind()
 
