@@ -65,6 +65,14 @@ def test_a_producer_connects_to_all_brokers_at_once(quorate, mock, used):
     assert used["enable.sparse.connections"] is False
 
 
+@pytest.mark.parametrize(("own", "wait_ms"), [(None, "50"), ("500", "500"), ("50000", "50")])
+def test_a_read_that_ends_waits_briefly_at_the_end(quorate, mock, used, own, wait_ms):
+    mock.create("read")
+    options = ("-X", f"fetch.wait.max.ms={own}") if own else ()
+    assert quorate("consume", "read", "-e", "-b", mock.bootstrap, *options).code == ExitCode.OK
+    assert str(used["fetch.wait.max.ms"]) == wait_ms
+
+
 def test_a_queue_keeps_its_guarantees(mock, used):
     mock.create("jobs")
     weak = (("acks", "0"), ("enable.idempotence", "false"))
