@@ -74,6 +74,9 @@ class RunWithBugs(SimulatedRun):
             self._passed.add(line)
             if self._random.random() < self._chance and must_be_survived(frame):
                 self.raised.append(f"{module_of(frame)}:{frame.f_lineno}")
+                # With its argument, this function would count as an interruption from outside,
+                # which is always fatal (`raftlog.interruptions`), and not as a bug of that line.
+                del frame
                 raise Bug(self.raised[-1])  # That also ends the tracing.
         return self._on_line
 
