@@ -16,6 +16,7 @@ from typing import Any
 
 import pytest
 
+from raftlog import free_ports
 from tests.live.waiting import wait_for
 
 PATIENCE_S = 120.0
@@ -121,7 +122,8 @@ def chromium(profile: Path) -> Iterator[Browser]:
     """A new browser. Without one, the test is skipped, and pytest's summary says so."""
     if not (shutil.which("chromium") and shutil.which("chromedriver")):
         pytest.skip(SKIPPED)
-    words = ["chromedriver", "--port=0"]
+    # With port 0, it would choose one for IPv6, and exit if that is taken for IPv4.
+    words = ["chromedriver", f"--port={free_ports.pick(1)[0]}"]
     with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as driver:
 
         def send(path: str, body: Any = None, method: str = "POST") -> Any:
