@@ -146,8 +146,10 @@ class Engine:
         command = list(spec.command or [*ENTRYPOINT, *CMD])
         if not IMAGE_ROOT:  # this machine has no init for containers
             command = command[command.index("--") + 1 :]
-        script = [*self._mounts(spec, root), f"hostname {spec.name}", "echo mounted"]
-        script.append(shlex.join(["exec", "chroot", str(root), *AS_USER, *command]))
+        script = [*self._mounts(spec, root), f"hostname {spec.name}"]
+        # `Container.exec` takes over this process's root, so it has to wait until after the chroot.
+        announce = ["sh", "-c", 'echo mounted; exec "$@"', "sh"]
+        script.append(shlex.join(["exec", "chroot", str(root), *announce, *AS_USER, *command]))
         inside = ["unshare", "--mount", "--uts", "--pid", "--kill-child", "sh", "-ec"]
         enter = self._switch.enter(self._numbers[spec.name])
         command = ["setpriv", "--pdeathsig=KILL", *enter, *inside, "\n".join(script)]
