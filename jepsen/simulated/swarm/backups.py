@@ -116,7 +116,7 @@ class Backups(Copying):
 
         # Records that become due after the last backup are delivered by both clusters, and each
         # gives them its own append time.
-        ends = self._ends_of_stamped_targets()
+        ends = self._ends_of_delay_targets()
         for name, work in ("create", self._copy), ("verify", self._verify), ("restore", restore):
             if not await self._repeat(work):
                 raise Violation("refused-command", f"`backup {name}` never succeeds")

@@ -115,13 +115,14 @@ class Copying:
                 return True
         return False
 
-    def _ends_of_stamped_targets(self) -> dict[str, list[int]]:
-        """Return the high watermarks of the source's topics that have LogAppendTime, and into which
-        a delay topic delivers."""
+    def _ends_of_delay_targets(self) -> dict[str, list[int]]:
+        """Return the high watermarks of the source's topics into which a delay topic delivers.
+
+        Each cluster may deliver later records itself, and gives them its own time of delivery.
+        """
         image, ends = newest_image(self._source), {}
         for name in copied_state.delay_topics_of(self._source).values():
-            topic = image.topic(name)
-            if topic and image.topic_config(name).get("message.timestamp.type") == "LogAppendTime":
+            if topic := image.topic(name):
                 found = [self._source.replicas(name, n) for n in range(len(topic.partitions))]
                 ends[name] = [max(each.high_watermark for each in it.values()) for it in found]
         return ends
@@ -242,11 +243,12 @@ class Mirroring(Copying):
 
     async def _promote(self, names: list[str]) -> None:
         obstacles: list[str] = []
+        ends = self._ends_of_delay_targets()
         if not await self._repeat(partial(self._promotion, names, obstacles)):
             raise Violation("refused-command", f"`mirror promote` never succeeds: {obstacles}")
         await self._context.pause(1)  # a delay topic that repeats deliveries does so now
         for topic in names:
-            await self._compare(topic)
+            await self._compare(topic, ends.get(topic, ()))
 
     async def _mirror_again(self) -> None:
         """Run the mirror again after the failover, as a process supervisor might: once for the
