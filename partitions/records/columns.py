@@ -20,20 +20,15 @@ _NULL: Final = 1
 
 
 class Columns(NamedTuple):
-    """Holds a batch's records as parallel lists, each with one item per record."""
+    """Holds a batch's records. `keys` and `ends` have one item per record."""
 
     data: bytes
     """The batch's encoded records, decompressed."""
     keys: list[bytes | None]
-    values: list[int]
-    """The position in `data` of each record's value, starting at its length prefix."""
     ends: list[int]
     """The position in `data` just after each record."""
-
-    def tombstones(self) -> list[int]:
-        """Return the indexes of the records whose value is null."""
-        data = self.data
-        return [number for number, at in enumerate(self.values) if data[at] == _NULL]
+    tombstones: set[int]
+    """The indexes of the records whose value is null."""
 
     def timestamp(self, number: int) -> int:
         """Return the timestamp of the record with this index, relative to the batch's base
@@ -48,7 +43,7 @@ def read_columns(
     """Decode the records of a validated batch into columns. Raises the same errors as
     `iter_records`."""
     data = bytes(decompress(header.codec, memoryview(batch)[HEADER_BYTES : header.size], max_bytes))
-    columns = Columns(data, [], [], [])
+    columns = Columns(data, [], [], set())
     try:
         at = _read(columns, header.records_count)
     except IndexError:
@@ -59,11 +54,11 @@ def read_columns(
 
 
 def _read(columns: Columns, count: int) -> int:
-    """Parse `count` records from `columns.data`, and append each one's key, value position and end
-    position to the lists in `columns`. Returns the byte position after the last record."""
-    data, keys, values, ends = columns
+    """Parse `count` records from `columns.data` into the other fields of `columns`. Returns the
+    byte position after the last record."""
+    data, keys, ends, tombstones = columns
     end = 0
-    for _ in range(count):
+    for number in range(count):
         at = end + 2
         size = data[end]
         if size > 0x7F:
@@ -91,7 +86,8 @@ def _read(columns: Columns, count: int) -> int:
             keys.append(data[start:at])
         if at >= end or size & 1 or (length & 1 and length != _NULL):
             raise invalid("a record's content does not fit its length")
-        values.append(at)
+        if data[at] == _NULL:
+            tombstones.add(number)
         ends.append(end)
     return end
 

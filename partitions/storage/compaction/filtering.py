@@ -125,7 +125,7 @@ class CompactionFilter:
         kept = [
             number for number, key in enumerate(columns.keys) if latest(key, -1) <= base + number
         ]
-        if deleted := set(columns.tombstones()):
+        if deleted := columns.tombstones:
             if not header.attributes & DELETE_HORIZON:
                 if not deleted.isdisjoint(kept):
                     return _with_horizon(header, columns, kept, self._horizon.next)

@@ -20,7 +20,7 @@ def test_columns_are_those_of_the_records(codec: Codec) -> None:
         records = list(iter_records(batch))
         columns = read_columns(batch, parse_header(batch))
         assert columns.keys == [record.key for record in records]
-        assert columns.tombstones() == [n for n, r in enumerate(records) if r.value is None]
+        assert columns.tombstones == {n for n, r in enumerate(records) if r.value is None}
         timestamps = [(1 << 30) + columns.timestamp(number) for number in range(len(records))]
         assert timestamps == [record.timestamp for record in records]
 
