@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 import signal
 import sys
+from contextlib import suppress
 
 from raftlog import system
 from raftlog.launcher import compiled
@@ -26,7 +27,9 @@ def main(arguments: list[str]) -> None:
     system.die_first()
     for sent_to_all in (signal.SIGINT, signal.SIGTERM):  # by terminals, and by systemd
         signal.signal(sent_to_all, signal.SIG_IGN)
-    compiled.use()
+    # The broker has checked QUORATE_COMPILED. Compaction goes on if a source has changed since.
+    with suppress(compiled.NotCompiled):
+        compiled.use()
     # A process that has imported the source of a compiled module stays plain Python.
     from partitions.storage.compaction.serving import serve
 

@@ -123,6 +123,18 @@ async def test_a_process_ends_in_the_middle_of_a_job_when_its_broker_is_gone(
         assert await process.wait() == 0
 
 
+@pytest.mark.live
+async def test_a_process_runs_plain_python_if_the_demanded_build_has_become_stale(
+    tmp_path, monkeypatch
+):
+    code = "import sys, partitions.storage.compaction.process as process;"
+    code += "process.compiled.current = lambda: None; process.main(sys.argv[2:])"
+    python = [sys.executable, "-Xquorate_compiled=1", "-c", code]
+    monkeypatch.setattr(compaction.launcher, "command", lambda *arguments: [*python, *arguments])
+    async with running(tmp_path) as processes:
+        assert isinstance(await processes.result(log_of(tmp_path)), CompactionResult)
+
+
 def test_a_compactions_process_imports_neither_the_engine_nor_the_logger() -> None:
     """They would take a third of its memory."""
     code = "import sys, partitions.storage.compaction.serving;"
