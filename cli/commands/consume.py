@@ -22,7 +22,6 @@ from cli.input.values import Amount, MomentType, as_given
 from cli.records.group_reader import RESET_SETTINGS, GroupReader, Wants
 from cli.records.ranges import (
     LAST_MAX,
-    WAIT_AT_END_MS_MAX,
     Ranges,
     RecordSelection,
     by_time,
@@ -372,10 +371,7 @@ def consume_partitions(
         # A fetch at a partition's end must return soon and be reported: the next range waits.
         # But while the reader of the output pauses, such fetches repeat at this interval.
         settings["fetch.wait.max.ms"] = 50 if wanted.last is None else 10
-        target = target.without("enable.partition.eof")
-        own_wait_ms = dict(target.client_settings).get("fetch.wait.max.ms", "")
-        if own_wait_ms.isdecimal() and float(own_wait_ms) > WAIT_AT_END_MS_MAX:
-            target = target.without("fetch.wait.max.ms")
+        target = target.without("fetch.wait.max.ms", "enable.partition.eof")
     client = renewing.consumer(target, **settings)
 
     def checked(source: Iterator[list[Message]]) -> Iterator[list[Message]]:

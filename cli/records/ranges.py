@@ -28,8 +28,6 @@ POLL_S = 0.2
 REFRESH_S = 2.0
 FETCH_AT_END_S = 5.0
 """The longest wait for the fetches that tell the high watermarks."""
-WAIT_AT_END_MS_MAX = 1000
-"""A read that ends ignores a user's higher `fetch.wait.max.ms`, which would only delay it."""
 LAST_MAX = 1_000_000
 CANDIDATES_MAX = 100_000
 """To find the N newest records for `consume --last N`, the last N of every partition are read.

@@ -65,12 +65,13 @@ def test_a_producer_connects_to_all_brokers_at_once(quorate, mock, used):
     assert used["enable.sparse.connections"] is False
 
 
-@pytest.mark.parametrize(("own", "wait_ms"), [(None, "50"), ("500", "500"), ("50000", "50")])
-def test_a_read_that_ends_waits_briefly_at_the_end(quorate, mock, used, own, wait_ms):
+@pytest.mark.parametrize("own", [None, "500", "8s"])
+def test_a_read_that_ends_waits_briefly_at_the_end(quorate, mock, used, own):
+    """A longer wait would use up `--timeout-ms` before the first record."""
     mock.create("read")
     options = ("-X", f"fetch.wait.max.ms={own}") if own else ()
     assert quorate("consume", "read", "-e", "-b", mock.bootstrap, *options).code == ExitCode.OK
-    assert str(used["fetch.wait.max.ms"]) == wait_ms
+    assert str(used["fetch.wait.max.ms"]) == "50"
 
 
 def test_a_queue_keeps_its_guarantees(mock, used):
