@@ -124,13 +124,7 @@ class _ImpatientConnection:
     async def request(
         self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False
     ) -> R:
-        try:
-            return await self._connection.request(request, version, timeout_s, alone)
-        except TimeoutError:
-            # A frozen broker still accepts connections, but does not answer their first request.
-            if request.API_KEY is wire.ApiKey.API_VERSIONS:
-                self._silent.add(self._address)
-            raise
+        return await self._connection.request(request, version, timeout_s, alone)
 
     def close(self) -> None:
         self._connection.close()

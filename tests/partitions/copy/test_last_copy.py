@@ -104,12 +104,19 @@ def test_a_cycle_that_took_longer_than_the_timeout_is_repeated_after_progress():
     assert site.run(values(site.new, "far")) == [b"a", b"b"]
 
 
-def test_a_frozen_broker_is_not_waited_for_on_each_new_connection():
+def test_a_broker_that_is_frozen_for_longer_than_one_request_is_read():
+    site = Behind()
+    frozen_us = round(1.2 * site.client.timeout_s * 1_000_000)
+    site.source.brokers[3].process.pause(site.source.reactor.now_us() + frozen_us)
+    site.force()
+    assert site.run(values(site.new, "far")) == [b"a", b"b"]
+
+
+def test_a_broker_that_stays_frozen_costs_only_its_own_records():
     site = Behind()
     site.source.brokers[3].process.pause(site.source.reactor.now_us() + 3600_000_000)
-    _, seconds = site.force()
+    site.force()
     assert site.run(values(site.new, "near")) == [b"a", b"b"]
-    assert seconds < site.client.timeout_s + site.client.retry.timeout_s + QUIET_S + STEPS_S
 
 
 def test_a_broker_that_missed_one_request_is_asked_again():
