@@ -42,7 +42,7 @@ def write(
     each write to stdout, which cannot be taken back."""
     if output == "table":
         titles = {str(number): name for number, name in enumerate(result.columns)}
-        for page in _filled(_pages(_as_text(result))):
+        for page in _pages(_as_text(result)):
             on_print()
             emit_rows(output, [dict(zip(titles, row, strict=True)) for row in page], titles)
     elif output == "parquet":
@@ -79,26 +79,22 @@ def when_whole(path: Path) -> Iterator[Path]:
 
 
 def _pages(result: Relation) -> Iterator[list[Any]]:
-    """Yield the result's rows in pages. An empty result yields one empty page."""
+    """Yield the result's rows in full pages. An empty result yields one empty page.
+
+    DuckDB may return a short batch, for example just before an error. Printing that would prevent
+    the query's restart, and give it a table of its own.
+    """
     try:
         with result.to_arrow_reader(PAGE_ROWS) as batches:
-            pages = (
-                list(zip(*(column.to_pylist() for column in batch.columns), strict=True))
+            rows = chain.from_iterable(
+                zip(*(column.to_pylist() for column in batch.columns), strict=True)
                 for batch in batches
-                if batch.num_rows
             )
-            yield next(pages, [])
-            yield from pages
+            yield list(islice(rows, PAGE_ROWS))
+            while page := list(islice(rows, PAGE_ROWS)):
+                yield page
     except OSError as error:  # Arrow passes on the query's error as this type.
         raise Error(str(error)) from None
-
-
-def _filled(pages: Iterable[list[Any]]) -> Iterator[list[Any]]:
-    """Regroup rows into full pages, because each page is printed as a table with its own header."""
-    rows = chain.from_iterable(pages)
-    yield list(islice(rows, PAGE_ROWS))
-    while page := list(islice(rows, PAGE_ROWS)):
-        yield page
 
 
 def _as_text(result: Relation) -> Relation:

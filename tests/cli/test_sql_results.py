@@ -30,6 +30,29 @@ def test_a_short_result_has_one_header_however_it_arrives(capfd):
     assert capfd.readouterr().out.split() == ["city", "Oslo", "Oslo", "Oslo"]
 
 
+@pytest.mark.parametrize("output", ["table", "json", "csv"])
+def test_a_failure_within_the_first_page_prints_nothing(capfd, monkeypatch, output):
+    batch = pyarrow.record_batch({"city": ["Oslo"]})
+
+    def batches():
+        yield batch
+        raise OSError("a later record does not fit")
+
+    class Failing:
+        columns = ("city",)
+
+        def project(self, columns):
+            return self
+
+        def to_arrow_reader(self, rows):
+            return pyarrow.RecordBatchReader.from_batches(batch.schema, batches())
+
+    monkeypatch.setattr(results, "rewritten", lambda result, change: result)
+    with pytest.raises(duckdb.Error):
+        results.write(Failing(), output, None)
+    assert not capfd.readouterr().out
+
+
 NESTINGS = [
     "{}",
     "[{}, null]",
