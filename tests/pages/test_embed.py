@@ -53,9 +53,13 @@ def test_recovery(site):
             machine.run("rm -r data")
         page.follow("rescue.snapshot")
         survivor.interrupt()
-        page.start("meta recover")
+        (recovered,) = page.start("meta recover")
         page.machine = site.machine(4)
         page.start("member add")
+        page.follow("get precious")
+        recovered.interrupt()
+        page.machine = members[0]
+        page.follow("--salvage")
 
 
 def test_security(site, desk):
