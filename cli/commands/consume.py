@@ -25,6 +25,7 @@ from cli.records.ranges import (
     Ranges,
     RecordSelection,
     by_time,
+    follow_log_starts,
     last_records,
     named,
     ranges_of,
@@ -461,7 +462,8 @@ def read_ranges(
     client.assign(
         [TopicPartition(*p, OFFSET_BEGINNING if from_log_start else ranges[p].start) for p in ends]
     )
-    return batches(client, ends, target)
+    unread = {partition: ranges[partition].start for partition in ends} if from_log_start else None
+    return batches(client, ends, target, unread)
 
 
 def within_times(
@@ -536,13 +538,16 @@ def partitions_in(
 
 
 def batches(
-    client: Consumer, ends: dict[TopicAndPartition, int] | None, target: Target
+    client: Consumer,
+    ends: dict[TopicAndPartition, int] | None,
+    target: Target,
+    unread: dict[TopicAndPartition, int] | None = None,
 ) -> Iterator[list[Message]]:
     """Poll the consumer, and yield batches of records, which may be empty.
 
     `ends` maps each partition to the offset at which to stop, and loses its entries as they are
     reached. If it is None, polling never stops. Otherwise TimedOut is raised when nothing arrives
-    for the target's timeout.
+    for the target's timeout. `unread` is for `follow_log_starts`.
     """
     from confluent_kafka import TopicPartition
 
@@ -562,6 +567,8 @@ def batches(
         elif ends and silent_s > SILENT_S and not told:
             told = True
             note(f"quorate: waiting for the records of partition {behind}")
+        if unread:
+            events = follow_log_starts(client, events, unread, target)
         before = set(ends or ())
         yield [event for event in events if is_record(event, ends, target)]
         if ends and len(ends) < len(before):  # or the rest of them would be fetched for nothing

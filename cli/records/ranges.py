@@ -147,6 +147,33 @@ def _high_watermarks(
     return high_watermarks
 
 
+def follow_log_starts(
+    client: Consumer, events: list[Message], unread: dict[TopicAndPartition, int], target: Target
+) -> list[Message]:
+    """Move partitions to their new log start, and return `events` without the cured errors.
+
+    `unread` has the last known start of each partition that is read from its beginning, until its
+    first record arrives. librdkafka takes the beginning from its last fetch, which may be the one
+    of `_high_watermarks`, and retention may have deleted records since.
+    """
+    from confluent_kafka import TopicPartition
+
+    others = []
+    for event in events:
+        partition, error = partition_of(event), event.error()
+        if error is None or error.code() == error._PARTITION_EOF:
+            unread.pop(partition, None)
+        elif error.code() == error._AUTO_OFFSET_RESET and partition in unread:
+            start = _listed(client, [partition], EARLIEST, target).get(partition, -1)
+            if start > unread[partition]:
+                unread[partition] = start
+                client.incremental_unassign([TopicPartition(*partition)])
+                client.incremental_assign([TopicPartition(*partition, start)])
+                continue
+        others.append(event)
+    return others
+
+
 def named(partitions: Iterable[TopicAndPartition], with_topics: bool) -> str:
     """Format partitions for a message, as `topic:0, topic:1` or as numbers alone."""
     names = (f"{topic}:{n}" if with_topics else str(n) for topic, n in sorted(partitions))

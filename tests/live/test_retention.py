@@ -8,6 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from cli.commands import consume
+from cli.records.ranges import RecordSelection
+from cli.shared_options import Address, Target
+from partitions.tools.errors import Failed
 from tests.live.clients import Record
 from tests.live.clients.confluent_client import ConfluentClient, read_to_end
 from tests.live.cluster import Cluster, running
@@ -131,3 +135,29 @@ def test_a_broker_that_missed_deletions_catches_up_and_serves(cluster: Cluster) 
     for topic, before in (("all", 3000), ("half", 1500)):
         wait_for_leaders(cluster, topic)
         check_content(cluster, topic, before, 3300)
+
+
+def test_consume_from_the_start_follows_a_deletion_before_its_first_record(
+    cluster, monkeypatch, capfd
+):
+    client, ranges_of = ConfluentClient(cluster.bootstrap), consume.ranges_of
+    host, port = cluster.bootstrap.split(",")[0].split(":")
+    target = Target((Address(host, int(port)),), PATIENCE_S, ())
+
+    def offsets_read(topic, start, deleted_before):
+        def ranges_then_deletion(*arguments):
+            found = ranges_of(*arguments)
+            client.delete_records(topic, deleted_before)
+            return found
+
+        create(cluster, topic)
+        produce(cluster, topic, 0, 5)
+        monkeypatch.setattr(consume, "ranges_of", ranges_then_deletion)
+        wanted = RecordSelection((topic,), offset=start, until_end=True)
+        consume.consume_partitions(wanted, None, lambda record: b"%d " % record.offset(), target)
+        return capfd.readouterr().out.split()
+
+    assert offsets_read("some", "earliest", 3) == ["3", "4"]
+    assert offsets_read("all", "earliest", 5) == []
+    with pytest.raises(Failed, match="does not have the offset"):
+        offsets_read("named", 0, 3)

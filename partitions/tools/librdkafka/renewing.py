@@ -57,6 +57,11 @@ class _RenewingConsumer:
         self._topic_count = len({each.topic for each in partitions})
         self._client.assign(partitions)
 
+    def incremental_assign(self, partitions: list[TopicPartition]) -> None:
+        self._positions.update({(each.topic, each.partition): each.offset for each in partitions})
+        self._topic_count = len({topic for topic, _ in self._positions})
+        self._client.incremental_assign(partitions)
+
     def incremental_unassign(self, partitions: list[TopicPartition]) -> None:
         self._forget(partitions)
         self._client.incremental_unassign(partitions)
