@@ -19,7 +19,7 @@ from cli.input.completion import complete_groups, complete_topics
 from cli.input.names import name_argument
 from cli.input.param_type import ParamType
 from cli.input.values import Amount, MomentType, as_given
-from cli.records.group_reader import RESET_SETTINGS, GroupReader, Wants
+from cli.records.group_reader import RESET_SETTINGS, RESETS_TO_START, GroupReader, Wants
 from cli.records.ranges import (
     LAST_MAX,
     Ranges,
@@ -373,6 +373,11 @@ def consume_partitions(
         # But while the reader of the output pauses, such fetches repeat at this interval.
         settings["fetch.wait.max.ms"] = 50 if wanted.last is None else 10
         target = target.without("fetch.wait.max.ms", "enable.partition.eof")
+    if wanted.ends and _from_log_start(wanted):
+        # If retention has just moved the log start, a reset to the end would skip all records.
+        for name, value in target.client_settings:
+            if name in RESET_SETTINGS and value.lower() not in RESETS_TO_START:
+                target = target.without(name)
     client = renewing.consumer(target, **settings)
 
     def checked(source: Iterator[list[Message]]) -> Iterator[list[Message]]:

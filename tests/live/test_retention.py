@@ -142,9 +142,8 @@ def test_consume_from_the_start_follows_a_deletion_before_its_first_record(
 ):
     client, ranges_of = ConfluentClient(cluster.bootstrap), consume.ranges_of
     host, port = cluster.bootstrap.split(",")[0].split(":")
-    target = Target((Address(host, int(port)),), PATIENCE_S, ())
 
-    def offsets_read(topic, start, deleted_before):
+    def offsets_read(topic, start, deleted_before, settings=()):
         def ranges_then_deletion(*arguments):
             found = ranges_of(*arguments)
             client.delete_records(topic, deleted_before)
@@ -153,11 +152,14 @@ def test_consume_from_the_start_follows_a_deletion_before_its_first_record(
         create(cluster, topic)
         produce(cluster, topic, 0, 5)
         monkeypatch.setattr(consume, "ranges_of", ranges_then_deletion)
+        target = Target((Address(host, int(port)),), PATIENCE_S, settings)
         wanted = RecordSelection((topic,), offset=start, until_end=True)
         consume.consume_partitions(wanted, None, lambda record: b"%d " % record.offset(), target)
         return capfd.readouterr().out.split()
 
     assert offsets_read("some", "earliest", 3) == ["3", "4"]
+    for reset in ("latest", "earliest"):
+        assert offsets_read(reset, "earliest", 3, (("auto.offset.reset", reset),)) == ["3", "4"]
     assert offsets_read("all", "earliest", 5) == []
     with pytest.raises(Failed, match="does not have the offset"):
         offsets_read("named", 0, 3)
