@@ -19,7 +19,7 @@ from cli.input.completion import complete_groups, complete_topics
 from cli.input.names import name_argument
 from cli.input.param_type import ParamType
 from cli.input.values import Amount, MomentType, as_given
-from cli.records.group_reader import RESET_SETTINGS, RESETS_TO_START, GroupReader, Wants
+from cli.records.group_reader import RESET_SETTINGS, GroupReader, Wants
 from cli.records.ranges import (
     LAST_MAX,
     Ranges,
@@ -76,6 +76,10 @@ if TYPE_CHECKING:
     from confluent_kafka.admin import ClusterMetadata
 
 RECORDS_PER_POLL = 1000
+RESETS_TO_END = ("latest", "largest", "end")
+FOLLOW_LOG_STARTS_S = 5.0
+"""How long after its beginning a read may move to a later log start. After that, retention has
+overtaken a slow reader, which the exit code must tell."""
 FETCHING = {"fetch.queue.backoff.ms": 10}
 """Shortens librdkafka's pause when its fetch queue is full, which is a whole second by default."""
 _STARTS = {"earliest": "earliest", "beginning": "earliest", "latest": "latest", "end": "latest"}
@@ -373,11 +377,12 @@ def consume_partitions(
         # But while the reader of the output pauses, such fetches repeat at this interval.
         settings["fetch.wait.max.ms"] = 50 if wanted.last is None else 10
         target = target.without("fetch.wait.max.ms", "enable.partition.eof")
-    if wanted.ends and _from_log_start(wanted):
-        # If retention has just moved the log start, a reset to the end would skip all records.
+    if wanted.follows_log_start:
+        # The user's reset asks to go on after a deletion. At the end, that would skip all records.
         for name, value in target.client_settings:
-            if name in RESET_SETTINGS and value.lower() not in RESETS_TO_START:
+            if name in RESET_SETTINGS and value.lower() in RESETS_TO_END:
                 target = target.without(name)
+                settings["auto.offset.reset"] = "earliest"
     client = renewing.consumer(target, **settings)
 
     def checked(source: Iterator[list[Message]]) -> Iterator[list[Message]]:
@@ -422,7 +427,7 @@ def selected(
     from confluent_kafka import TopicPartition
 
     def records(ranges: Ranges) -> Iterator[Message]:
-        source = checked(read_ranges(client, ranges, target))
+        source = checked(read_ranges(client, ranges, wanted, target))
         return chain.from_iterable(within_times(source, wanted))
 
     if not wanted.ends:
@@ -438,12 +443,7 @@ def selected(
         ranges = last_records(ranges, wanted.last, records)
         if wanted.last <= RECORDS_PER_POLL:
             return iter([by_time(records(ranges))]), cut_short
-    source = read_ranges(client, ranges, target, from_log_start=_from_log_start(wanted))
-    return checked(source), cut_short
-
-
-def _from_log_start(wanted: RecordSelection) -> bool:
-    return wanted.offset == "earliest" and wanted.since_ms is None and wanted.last is None
+    return checked(read_ranges(client, ranges, wanted, target)), cut_short
 
 
 def _start(offset: str | int) -> int:
@@ -454,21 +454,15 @@ def _start(offset: str | int) -> int:
 
 
 def read_ranges(
-    client: Consumer, ranges: Ranges, target: Target, *, from_log_start: bool = False
+    client: Consumer, ranges: Ranges, wanted: RecordSelection, target: Target
 ) -> Iterator[list[Message]]:
-    """Assign the offset ranges to the consumer, and return batches of their records.
-
-    With `from_log_start`, reading begins at each log's current start, which retention may have
-    moved since the ranges were computed.
-    """
-    from confluent_kafka import OFFSET_BEGINNING, TopicPartition
+    """Assign the offset ranges to the consumer, and return batches of their records."""
+    from confluent_kafka import TopicPartition
 
     ends = {partition: offsets.stop for partition, offsets in ranges.items() if offsets}
-    client.assign(
-        [TopicPartition(*p, OFFSET_BEGINNING if from_log_start else ranges[p].start) for p in ends]
-    )
-    unread = {partition: ranges[partition].start for partition in ends} if from_log_start else None
-    return batches(client, ends, target, unread)
+    starts = {partition: ranges[partition].start for partition in ends}
+    client.assign([TopicPartition(*partition, start) for partition, start in starts.items()])
+    return batches(client, ends, target, unread=starts if wanted.follows_log_start else None)
 
 
 def within_times(
@@ -556,7 +550,8 @@ def batches(
     """
     from confluent_kafka import TopicPartition
 
-    heard, told = time.monotonic(), False
+    began = heard = time.monotonic()
+    told = False
     several = len({topic for topic, _ in ends or ()}) > 1
     while ends is None or ends:
         events = arrived(client, RECORDS_PER_POLL)
@@ -572,7 +567,7 @@ def batches(
         elif ends and silent_s > SILENT_S and not told:
             told = True
             note(f"quorate: waiting for the records of partition {behind}")
-        if unread:
+        if unread and time.monotonic() - began < FOLLOW_LOG_STARTS_S:
             events = follow_log_starts(client, events, unread, target)
         before = set(ends or ())
         yield [event for event in events if is_record(event, ends, target)]

@@ -24,7 +24,7 @@ COMMITTED_S = 5.0
 RECORDS_PER_POLL = 1000
 RESET_SETTINGS = ("auto.offset.reset", "topic.auto.offset.reset")
 """librdkafka's two names for where to start without a valid committed offset."""
-RESETS_TO_START = ("earliest", "smallest", "beginning")
+_EARLIEST = ("earliest", "smallest", "beginning")
 
 Wants = Callable[["Message"], bool]
 """A function of this type returns whether a record is to be printed."""
@@ -221,9 +221,7 @@ class GroupReader:
             passed = self._inherited_offsets(client).get(partition, end)
         # librdkafka only applies `auto.offset.reset` if its position is not in the log.
         log_start, _ = fetched_watermarks(client, partition)
-        may_have_jumped = (
-            self._start.lower() not in RESETS_TO_START and not 0 <= log_start <= passed
-        )
+        may_have_jumped = self._start.lower() not in _EARLIEST and not 0 <= log_start <= passed
         if end > passed and not may_have_jumped:
             self._yielded[partition] = end
 

@@ -67,6 +67,13 @@ class RecordSelection(NamedTuple):
         instead of waiting for new records."""
         return self.until_end or self.until_ms is not None or self.last is not None
 
+    @property
+    def follows_log_start(self) -> bool:
+        """Return whether the read ends, and starts at offsets that the user has not named. Such a
+        read may begin later if records were deleted after it has looked up those offsets."""
+        names_offset = isinstance(self.offset, int) and self.offset >= 0
+        return self.ends and not names_offset
+
 
 def partition_of(message: Message) -> TopicAndPartition:
     """Return the topic and partition of a librdkafka record or event."""
@@ -152,9 +159,9 @@ def follow_log_starts(
 ) -> list[Message]:
     """Move partitions to their new log start, and return `events` without the cured errors.
 
-    `unread` has the last known start of each partition that is read from its beginning, until its
-    first record arrives. librdkafka takes the beginning from its last fetch, which may be the one
-    of `_high_watermarks`, and retention may have deleted records since.
+    `unread` has the offset at which each partition's read starts, until its first record arrives.
+    OFFSET_BEGINNING would not do: librdkafka takes it from its last fetch, which may be the one of
+    `_high_watermarks`, and retention may have deleted records since.
     """
     from confluent_kafka import TopicPartition
 
@@ -167,6 +174,10 @@ def follow_log_starts(
             start = _listed(client, [partition], EARLIEST, target).get(partition, -1)
             if start > unread[partition]:
                 unread[partition] = start
+                note(
+                    f"quorate: {event.topic()} partition {event.partition()}: the records before "
+                    f"offset {start} were deleted before they could be read"
+                )
                 client.incremental_unassign([TopicPartition(*partition)])
                 client.incremental_assign([TopicPartition(*partition, start)])
                 continue

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from confluent_kafka import TopicPartition
 
 from cli.commands import consume
 from cli.records.ranges import RecordSelection
@@ -137,13 +138,26 @@ def test_a_broker_that_missed_deletions_catches_up_and_serves(cluster: Cluster) 
         check_content(cluster, topic, before, 3300)
 
 
-def test_consume_from_the_start_follows_a_deletion_before_its_first_record(
-    cluster, monkeypatch, capfd
-):
-    client, ranges_of = ConfluentClient(cluster.bootstrap), consume.ranges_of
+@pytest.fixture
+def consume_to_end(cluster, capfd):
+    """Return a function that reads a topic, and returns the offsets and what went to stderr."""
     host, port = cluster.bootstrap.split(",")[0].split(":")
 
-    def offsets_read(topic, start, deleted_before, settings=()):
+    def read(topic, reset=None, **selection):
+        settings = (("auto.offset.reset", reset),) if reset else ()
+        target = Target((Address(host, int(port)),), PATIENCE_S, settings)
+        wanted = RecordSelection((topic,), until_end=True, **selection)
+        consume.consume_partitions(wanted, None, lambda record: b"%d " % record.offset(), target)
+        printed = capfd.readouterr()
+        return [int(offset) for offset in printed.out.split()], printed.err
+
+    return read
+
+
+def test_consume_follows_a_deletion_before_its_first_record(cluster, monkeypatch, consume_to_end):
+    client, ranges_of = ConfluentClient(cluster.bootstrap), consume.ranges_of
+
+    def read(topic, deleted_before, reset=None, **selection):
         def ranges_then_deletion(*arguments):
             found = ranges_of(*arguments)
             client.delete_records(topic, deleted_before)
@@ -152,14 +166,45 @@ def test_consume_from_the_start_follows_a_deletion_before_its_first_record(
         create(cluster, topic)
         produce(cluster, topic, 0, 5)
         monkeypatch.setattr(consume, "ranges_of", ranges_then_deletion)
-        target = Target((Address(host, int(port)),), PATIENCE_S, settings)
-        wanted = RecordSelection((topic,), offset=start, until_end=True)
-        consume.consume_partitions(wanted, None, lambda record: b"%d " % record.offset(), target)
-        return capfd.readouterr().out.split()
+        return consume_to_end(topic, reset, **selection)
 
-    assert offsets_read("some", "earliest", 3) == ["3", "4"]
-    for reset in ("latest", "earliest"):
-        assert offsets_read(reset, "earliest", 3, (("auto.offset.reset", reset),)) == ["3", "4"]
-    assert offsets_read("all", "earliest", 5) == []
+    monkeypatch.setattr(consume, "FOLLOW_LOG_STARTS_S", PATIENCE_S)
+    offsets, warning = read("some", 3)
+    assert offsets == [3, 4]
+    assert "some partition 0: the records before offset 3 were deleted" in warning
+    assert read("since", 3, since_ms=1)[0] == [3, 4]
+    assert read("last", 3, last=4)[0] == [3, 4]
+    assert read("earliest", 3, "earliest")[0] == [3, 4]
+    assert read("latest", 3, "latest")[0] == [3, 4]
+    assert read("last-latest", 3, "latest", last=4)[0] == [3, 4]
+    assert read("all", 5)[0] == []
     with pytest.raises(Failed, match="does not have the offset"):
-        offsets_read("named", 0, 3)
+        read("named", 3, offset=0)
+    monkeypatch.setattr(consume, "FOLLOW_LOG_STARTS_S", 0)
+    with pytest.raises(Failed, match="does not have the offset"):
+        read("late", 3)
+
+
+def test_a_deletion_fails_a_begun_read_unless_the_client_file_has_a_reset(
+    cluster, monkeypatch, consume_to_end
+):
+    client, arrived = ConfluentClient(cluster.bootstrap), consume.arrived
+
+    def read(topic, reset):
+        def overtaken(consumer, most):
+            """Let the first record through, and make the consumer fetch the second one late."""
+            events = arrived(consumer, most)
+            if events and events[0].error() is None and events[0].offset() == 0:
+                client.delete_records(topic, 3)
+                consumer.seek(TopicPartition(topic, 0, 1))
+                return events[:1]
+            return events
+
+        create(cluster, topic)
+        produce(cluster, topic, 0, 5)
+        monkeypatch.setattr(consume, "arrived", overtaken)
+        return consume_to_end(topic, reset)[0]
+
+    assert read("begun-latest", "latest") == [0, 3, 4]
+    with pytest.raises(Failed, match="does not have the offset"):
+        read("begun", None)
