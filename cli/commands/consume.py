@@ -20,12 +20,12 @@ from cli.input.names import name_argument
 from cli.input.param_type import ParamType
 from cli.input.values import Amount, MomentType, as_given
 from cli.records.group_reader import RESET_SETTINGS, GroupReader, Wants
+from cli.records.log_starts import LogStartFollower
 from cli.records.ranges import (
     LAST_MAX,
     Ranges,
     RecordSelection,
     by_time,
-    follow_log_starts,
     last_records,
     named,
     ranges_of,
@@ -77,9 +77,6 @@ if TYPE_CHECKING:
 
 RECORDS_PER_POLL = 1000
 RESETS_TO_END = ("latest", "largest", "end")
-FOLLOW_LOG_STARTS_S = 5.0
-"""How long after its beginning a read may move to a later log start. After that, retention has
-overtaken a slow reader, which the exit code must tell."""
 FETCHING = {"fetch.queue.backoff.ms": 10}
 """Shortens librdkafka's pause when its fetch queue is full, which is a whole second by default."""
 _STARTS = {"earliest": "earliest", "beginning": "earliest", "latest": "latest", "end": "latest"}
@@ -462,7 +459,8 @@ def read_ranges(
     ends = {partition: offsets.stop for partition, offsets in ranges.items() if offsets}
     starts = {partition: ranges[partition].start for partition in ends}
     client.assign([TopicPartition(*partition, start) for partition, start in starts.items()])
-    return batches(client, ends, target, unread=starts if wanted.follows_log_start else None)
+    follower = LogStartFollower(client, starts, target) if wanted.follows_log_start else None
+    return batches(client, ends, target, follower)
 
 
 def within_times(
@@ -540,18 +538,17 @@ def batches(
     client: Consumer,
     ends: dict[TopicAndPartition, int] | None,
     target: Target,
-    unread: dict[TopicAndPartition, int] | None = None,
+    follower: LogStartFollower | None = None,
 ) -> Iterator[list[Message]]:
     """Poll the consumer, and yield batches of records, which may be empty.
 
     `ends` maps each partition to the offset at which to stop, and loses its entries as they are
     reached. If it is None, polling never stops. Otherwise TimedOut is raised when nothing arrives
-    for the target's timeout. `unread` is for `follow_log_starts`.
+    for the target's timeout.
     """
     from confluent_kafka import TopicPartition
 
-    began = heard = time.monotonic()
-    told = False
+    heard, told = time.monotonic(), False
     several = len({topic for topic, _ in ends or ()}) > 1
     while ends is None or ends:
         events = arrived(client, RECORDS_PER_POLL)
@@ -567,9 +564,9 @@ def batches(
         elif ends and silent_s > SILENT_S and not told:
             told = True
             note(f"quorate: waiting for the records of partition {behind}")
-        if unread and time.monotonic() - began < FOLLOW_LOG_STARTS_S:
-            events = follow_log_starts(client, events, unread, target)
         before = set(ends or ())
+        if ends and follower is not None:
+            events = follower.follow(events, ends)
         yield [event for event in events if is_record(event, ends, target)]
         if ends and len(ends) < len(before):  # or the rest of them would be fetched for nothing
             client.incremental_unassign([TopicPartition(*p) for p in before - ends.keys()])

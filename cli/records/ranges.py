@@ -125,7 +125,7 @@ def _stable_offsets(
     logs = _watermarks_of_all(client, partitions, target)
 
     def ask_again(some: list[TopicAndPartition]) -> dict[TopicAndPartition, int]:
-        return _listed(client, some, LATEST, target)
+        return listed_offsets(client, some, LATEST, target)
 
     ends = {partition: end for partition, (_, end) in logs.items()}
     held_up = await_stable_offsets(ends, _high_watermarks(client, ends, target), ask_again)
@@ -152,37 +152,6 @@ def _high_watermarks(
     high_watermarks = {partition: fetched_watermarks(client, partition)[1] for partition in ends}
     client.assign([])
     return high_watermarks
-
-
-def follow_log_starts(
-    client: Consumer, events: list[Message], unread: dict[TopicAndPartition, int], target: Target
-) -> list[Message]:
-    """Move partitions to their new log start, and return `events` without the cured errors.
-
-    `unread` has the offset at which each partition's read starts, until its first record arrives.
-    OFFSET_BEGINNING would not do: librdkafka takes it from its last fetch, which may be the one of
-    `_high_watermarks`, and retention may have deleted records since.
-    """
-    from confluent_kafka import TopicPartition
-
-    others = []
-    for event in events:
-        partition, error = partition_of(event), event.error()
-        if error is None or error.code() == error._PARTITION_EOF:
-            unread.pop(partition, None)
-        elif error.code() == error._AUTO_OFFSET_RESET and partition in unread:
-            start = _listed(client, [partition], EARLIEST, target).get(partition, -1)
-            if start > unread[partition]:
-                unread[partition] = start
-                note(
-                    f"quorate: {event.topic()} partition {event.partition()}: the records before "
-                    f"offset {start} were deleted before they could be read"
-                )
-                client.incremental_unassign([TopicPartition(*partition)])
-                client.incremental_assign([TopicPartition(*partition, start)])
-                continue
-        others.append(event)
-    return others
 
 
 def named(partitions: Iterable[TopicAndPartition], with_topics: bool) -> str:
@@ -262,8 +231,8 @@ def _watermarks_of_all(
     found = {}
     if len(partitions) > 1:
         with waiting("asking for offsets: waiting for the leaders"):
-            lows = _listed(client, partitions, EARLIEST, target)
-            highs = _listed(client, partitions, LATEST, target) if lows else {}
+            lows = listed_offsets(client, partitions, EARLIEST, target)
+            highs = listed_offsets(client, partitions, LATEST, target) if lows else {}
             found = {each: (lows[each], highs[each]) for each in lows.keys() & highs.keys()}
     return {
         partition: found.get(partition) or watermarks(client, partition, target)
@@ -271,7 +240,7 @@ def _watermarks_of_all(
     }
 
 
-def _listed(
+def listed_offsets(
     client: Consumer, partitions: list[TopicAndPartition], special_time: int, target: Target
 ) -> dict[TopicAndPartition, int]:
     """Return the EARLIEST or LATEST offsets of those partitions for which the request succeeds."""

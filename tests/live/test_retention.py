@@ -168,10 +168,9 @@ def test_consume_follows_a_deletion_before_its_first_record(cluster, monkeypatch
         monkeypatch.setattr(consume, "ranges_of", ranges_then_deletion)
         return consume_to_end(topic, reset, **selection)
 
-    monkeypatch.setattr(consume, "FOLLOW_LOG_STARTS_S", PATIENCE_S)
     offsets, warning = read("some", 3)
     assert offsets == [3, 4]
-    assert "some partition 0: the records before offset 3 were deleted" in warning
+    assert "deleted before they could be read, at the start of some:0" in warning
     assert read("since", 3, since_ms=1)[0] == [3, 4]
     assert read("last", 3, last=4)[0] == [3, 4]
     assert read("earliest", 3, "earliest")[0] == [3, 4]
@@ -180,9 +179,6 @@ def test_consume_follows_a_deletion_before_its_first_record(cluster, monkeypatch
     assert read("all", 5)[0] == []
     with pytest.raises(Failed, match="does not have the offset"):
         read("named", 3, offset=0)
-    monkeypatch.setattr(consume, "FOLLOW_LOG_STARTS_S", 0)
-    with pytest.raises(Failed, match="does not have the offset"):
-        read("late", 3)
 
 
 def test_a_deletion_fails_a_begun_read_unless_the_client_file_has_a_reset(
