@@ -20,43 +20,43 @@ class LogStartFollower:
     OFFSET_BEGINNING would not do: librdkafka takes it from its last fetch, which is the one that
     asked for the high watermarks, and retention may have deleted records since.
 
-    Only a log start that has moved by the time of the first events is followed. A later deletion
-    has overtaken a slow reader, which the exit code must tell. The time at which an error is polled
+    Only a log start that has moved by the time of the assignment is followed. A later deletion has
+    overtaken a slow reader, which the exit code must tell. The time at which an error is polled
     cannot separate the two, because errors queue up behind the records of other partitions.
     """
 
     def __init__(self, client: Consumer, starts: dict[TopicAndPartition, int], target: Target):
+        """Call this right after assigning `starts`: a later lookup would wait behind fetches."""
         self._client = client
         self._target = target
-        self._movable = dict(starts)
-        """The assigned offsets of the partitions that may still move."""
-        self._has_begun = False
+        log_starts = listed_offsets(client, list(starts), EARLIEST, target) if starts else {}
+        self._movable = {
+            partition: start
+            for partition, start in starts.items()
+            if partition not in log_starts or log_starts[partition] > start
+        }
+        """The assigned offsets that may have been deleted, until their partitions' first record."""
 
     def follow(self, events: list[Message], ends: dict[TopicAndPartition, int]) -> list[Message]:
         """Move partitions to their new log start, and return `events` without the cured errors.
 
         A partition that has nothing left to read is removed from `ends`, which bounds its retries.
         """
-        if not events or not self._movable:
+        if not self._movable:
             return events
-        out_of_range = set()
         for event in events:
             error = event.error()
             if error is None or error.code() == error._PARTITION_EOF:
                 self._movable.pop(partition_of(event), None)
-            elif error.code() == error._AUTO_OFFSET_RESET:
-                out_of_range.add(partition_of(event))
-        asked = [each for each in self._movable if each in out_of_range or not self._has_begun]
-        self._has_begun = True
-        if not asked:
+        out_of_range = self._movable.keys() & map(partition_of, filter(_is_out_of_range, events))
+        if not out_of_range:
             return events
-        log_starts = listed_offsets(self._client, asked, EARLIEST, self._target)
-        moved = {}
-        for partition in log_starts.keys() & self._movable.keys():
-            if log_starts[partition] <= self._movable[partition]:
-                del self._movable[partition]
-            elif partition in out_of_range:
-                moved[partition] = log_starts[partition]
+        log_starts = listed_offsets(self._client, list(out_of_range), EARLIEST, self._target)
+        moved = {
+            partition: log_starts[partition]
+            for partition in out_of_range
+            if log_starts.get(partition, -1) > self._movable[partition]
+        }
         if moved:
             self._move(moved, ends)
         return [event for event in events if partition_of(event) not in moved]
@@ -80,3 +80,8 @@ class LogStartFollower:
         if remaining:
             self._client.incremental_unassign(remaining)
             self._client.incremental_assign(remaining)
+
+
+def _is_out_of_range(event: Message) -> bool:
+    error = event.error()
+    return error is not None and error.code() == error._AUTO_OFFSET_RESET

@@ -29,14 +29,21 @@ def out_of_range(partition):
 
 
 def read(client, *polls):
-    """Return the offsets read. Each poll is the partitions' log starts by then, and its events."""
+    """Return the offsets read. Each poll is the partitions' log starts by then, and its events.
+
+    The first poll's log starts already hold at the assignment.
+    """
+
+    def set_log_starts(starts):
+        listed = [TopicPartition("t", *start) for start in enumerate(starts)]
+        client.offsets_for_times.return_value = listed
 
     def consume():
         for starts, events in polls:
-            listed = [TopicPartition("t", *start) for start in enumerate(starts)]
-            client.offsets_for_times.return_value = listed
+            set_log_starts(starts)
             yield events
 
+    set_log_starts(polls[0][0])
     client.consume.side_effect = consume()
     ranges = {("t", partition): range(END) for partition in range(len(polls[0][0]))}
     wanted = RecordSelection(("t",), until_end=True)
@@ -52,7 +59,7 @@ def test_an_early_deletion_is_followed_even_if_its_error_is_polled_later():
     assert (assigned.partition, assigned.offset) == (1, 4)
 
 
-def test_a_deletion_after_the_first_records_fails_the_read():
+def test_a_deletion_after_the_assignment_fails_the_read():
     with pytest.raises(Failed, match="partition 1 does not have the offset"):
         read(Mock(), ([0, 0], [event(0, 4)]), ([0, 3], [out_of_range(1)]))
 
@@ -62,12 +69,20 @@ def test_an_offset_that_no_deletion_explains_fails_the_read():
         read(Mock(), ([0], [out_of_range(0)]))
 
 
-def test_many_partitions_need_one_lookup_and_one_warning(capsys):
+def test_no_lookup_waits_behind_the_fetches_of_a_read_without_errors():
+    client = Mock()
+    read(client, ([0, 0], [event(0, 4)]), ([0, 0], [event(1, 4)]))
+    calls = [name for name, _, _ in client.method_calls]
+    assert "offsets_for_times" not in calls[calls.index("consume") :]
+
+
+def test_many_partitions_are_moved_together_with_one_warning(capsys):
     client, partitions = Mock(), range(1000)
     starts = [4] * len(partitions)
     errors, records = [out_of_range(n) for n in partitions], [event(n, 4) for n in partitions]
     assert len(read(client, (starts, errors), (starts, records))) == len(partitions)
-    assert client.offsets_for_times.call_count == client.incremental_assign.call_count == 1
+    assert client.offsets_for_times.call_count == 2  # at the assignment, and after the errors
+    assert client.incremental_assign.call_count == 1
     assert len(capsys.readouterr().err.splitlines()) == 1
 
 
