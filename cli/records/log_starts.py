@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from cli.records.ranges import listed_offsets, named, partition_of
+from cli.records.ranges import listed_offsets, partition_of
 from cli.terminal.output import note
+from metadata.input.partition_names import some_of
 from partitions.client.offsets import EARLIEST
 from partitions.tools.admin.topic_partitions import TopicAndPartition
 from partitions.tools.target import Target
@@ -66,10 +67,8 @@ class LogStartFollower:
     ) -> None:
         from confluent_kafka import TopicPartition
 
-        note(
-            "quorate: records were deleted before they could be read, at the start of "
-            + named(starts, with_topics=True)
-        )
+        names = some_of(f"{topic}-{partition}" for topic, partition in starts)
+        note(f"quorate: records were deleted before they could be read, at the start of {names}")
         self._movable.update(starts)
         remaining = []
         for partition, start in starts.items():

@@ -83,7 +83,8 @@ def test_many_partitions_are_moved_together_with_one_warning(capsys):
     assert len(read(client, (starts, errors), (starts, records))) == len(partitions)
     assert client.offsets_for_times.call_count == 2  # at the assignment, and after the errors
     assert client.incremental_assign.call_count == 1
-    assert len(capsys.readouterr().err.splitlines()) == 1
+    (warning,) = capsys.readouterr().err.splitlines()
+    assert warning.endswith("t-3, t-4 and 995 more")
 
 
 def test_a_partition_whose_whole_range_was_deleted_is_not_fetched_again():

@@ -170,7 +170,7 @@ def test_consume_follows_a_deletion_before_its_first_record(cluster, monkeypatch
 
     offsets, warning = read("some", 3)
     assert offsets == [3, 4]
-    assert "deleted before they could be read, at the start of some:0" in warning
+    assert "deleted before they could be read, at the start of some-0" in warning
     assert read("since", 3, since_ms=1)[0] == [3, 4]
     assert read("last", 3, last=4)[0] == [3, 4]
     assert read("earliest", 3, "earliest")[0] == [3, 4]
