@@ -36,6 +36,7 @@ RELEASES = (
     Release("0.9.0", "d95f8d78", 10),
     Release("0.10.0", "274debc7", 11),
     Release("0.11.0", "3227806d", 11),
+    Release("0.12.0", "eb97fe19", 11),
 )
 BELOW_TOP_LEVEL = [each for each in RELEASES if each.level < LEVEL_MAX][-1]
 """The last release after which `quorate cluster upgrade` has something to do."""
