@@ -501,7 +501,8 @@ def _brokers(
     from .fixture import ports
 
     ports.check(port)
-    given = {"unsafe.reuse.topic.names": "true"} | _as_text(settings)
+    given = {"unsafe.kafka.defaults": "true", "unsafe.reuse.topic.names": "true"}
+    given |= _as_text(settings)
     for name, text in given.items():  # Otherwise no topic could be created, and clients would wait.
         if name.endswith(".replication.factor") and text.strip().isdecimal():
             given[name] = str(min(int(text), count))

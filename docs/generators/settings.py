@@ -140,6 +140,8 @@ def _by_reason(table: Mapping[str, Iterable[UnreadSetting]]) -> Iterable[str]:
 def _default(d: ConfigDef) -> str:
     if d.required:
         return "required"
+    if d.kafka_default is not None:
+        return f"{_shown(d.default)}; {_shown(d.kafka_default)} with `unsafe.kafka.defaults`"
     return _shown(d.default)
 
 

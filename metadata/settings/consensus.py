@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from metadata.settings.definition import ConfigDef, boolean, int32, int64
+from metadata.settings.definition import KAFKA_DEFAULTS, ConfigDef, boolean, int32, int64
 
 _MIB = 1024 * 1024
 
@@ -84,6 +84,17 @@ CONSENSUS: tuple[ConfigDef, ...] = (
         "trigger one too. After a snapshot of 16 MiB or more, the log must also grow by about half "
         "of the snapshot's size. While a snapshot of any size is sent to a broker, it must grow by "
         "about twice that snapshot's size.",
+    ),
+    # To add a default, give that setting's definition a `kafka_default`. Every lookup of a value
+    # then finds it, and so do DescribeConfigs and the reference page.
+    ConfigDef(
+        KAFKA_DEFAULTS,
+        boolean(default=False),
+        "Behave as Kafka does where its defaults lose or skip records. `acks=1` is answered before "
+        "the batch is committed, and each setting that names this one gets the default that is "
+        "listed there. Explicit values still hold. For finding out what an application would lose "
+        "on Kafka: the pytest fixture sets it.",
+        kafka=False,
     ),
     ConfigDef(
         "unsafe.reuse.topic.names",

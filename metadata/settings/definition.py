@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
-from dataclasses import KW_ONLY, dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import KW_ONLY, dataclass, replace
 from enum import Enum, IntEnum, auto
 from functools import cached_property
 from typing import NamedTuple, Protocol
@@ -35,6 +35,7 @@ longer string."""
 _DECIMAL = re.compile(r"[+-]?([0-9]{1,20}(\.[0-9]{0,20})?|\.[0-9]{1,20})([eE][+-]?[0-9]{1,3})?")
 _INT = re.compile(r"[+-]?[0-9]{1,20}")
 BY_DURATION = "by_duration:"
+KAFKA_DEFAULTS = "unsafe.kafka.defaults"
 
 
 class ConfigType(IntEnum):
@@ -325,6 +326,9 @@ class ConfigDef:
     """True if Apache Kafka has a setting of this name."""
     kafka_note: str = ""
     """How the default or the allowed values differ from Kafka's."""
+    kafka_default: str | None = None
+    """The default on a broker with `unsafe.kafka.defaults`, if it differs: the value that behaves
+    as Kafka does."""
     effect: bool = True
     """False if the broker does not read the setting: it has no effect, or is not implemented."""
     hides_refused: bool = False
@@ -448,6 +452,18 @@ class ConfigDef:
         if self.type is ConfigType.LIST:
             return ",".join(dict.fromkeys([item.strip() for item in text.split(",")]))
         return text.lower() if self.type is ConfigType.BOOLEAN else text
+
+    def on_broker(self, static: Mapping[str, str]) -> ConfigDef:
+        """Return this definition with the default that it has on a broker whose static settings
+        are `static`."""
+        if self.kafka_default is None:
+            return self
+        is_unsafe = static.get(KAFKA_DEFAULTS, "").strip().lower() == "true"
+        return self._with_kafka_default if is_unsafe else self
+
+    @cached_property
+    def _with_kafka_default(self) -> ConfigDef:
+        return replace(self, values=self.values._replace(default=self.kafka_default))
 
     def default_value(self) -> ConfigValue:
         """Return the parsed default, or None if the setting has none."""

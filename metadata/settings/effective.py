@@ -146,14 +146,14 @@ def group_entries(own: Mapping[str, str], layers: BrokerLayers) -> dict[str, Con
 
 
 def _group_entry(d: ConfigDef, own: Mapping[str, str], layers: BrokerLayers) -> ConfigEntry:
-    synonyms = _broker_synonyms(d, layers) if d.synonym else [_default_of(d)]
+    synonyms = _broker_synonyms(d, layers) if d.synonym else [_default_of(d, layers)]
     if d.name in own:
         synonyms = [Synonym(d.name, d.shown(own[d.name]), ConfigSource.DYNAMIC_GROUP), *synonyms]
     return _entry(d.name, d, synonyms, read_only=False)
 
 
-def _default_of(d: ConfigDef) -> Synonym:
-    return Synonym(d.name, d.default, ConfigSource.DEFAULT)
+def _default_of(d: ConfigDef, layers: BrokerLayers) -> Synonym:
+    return Synonym(d.broker_name, d.on_broker(layers.static).default, ConfigSource.DEFAULT)
 
 
 def group_value(name: str, own: Mapping[str, str], layers: BrokerLayers) -> ConfigValue:
@@ -301,7 +301,7 @@ def _in_force(d: ConfigDef, overrides: Mapping[str, str], layers: BrokerLayers) 
     for layer in layers:
         if d.broker_name in layer:
             return d.parse(layer[d.broker_name], d.broker_name)
-    return d.default_value()
+    return d.on_broker(layers.static).default_value()
 
 
 def _topic_entry(name: str, overrides: Mapping[str, str], layers: BrokerLayers) -> ConfigEntry:
@@ -333,4 +333,4 @@ def _broker_synonyms(d: ConfigDef, layers: BrokerLayers) -> list[Synonym]:
         for layer, source in zip(layers, sources, strict=True)
         if name in layer
     ]
-    return [*found, Synonym(name, d.default, ConfigSource.DEFAULT)]
+    return [*found, _default_of(d, layers)]

@@ -372,10 +372,11 @@ def _canonical(written: str, text: str) -> tuple[str, str]:
 
 def _parse(given: Mapping[str, _Given], problems: list[str]) -> dict[str, ConfigValue]:
     values: dict[str, ConfigValue] = {}
+    static = {name: item.text for name, item in given.items()}
     for name, definition in BROKER_CONFIGS.items():
         item = given.get(name)
         if item is None:
-            values[name] = definition.default_value()
+            values[name] = definition.on_broker(static).default_value()
             if definition.required:
                 problems.append(
                     f"{name} is not set: {definition.documentation} Set it in the file, as "

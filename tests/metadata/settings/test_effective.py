@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from dataclasses import fields
+from dataclasses import fields, replace
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -20,6 +20,7 @@ from metadata.settings import (
     topic_config,
     topic_entries,
 )
+from metadata.settings.effective import _broker_synonyms, _in_force
 
 FULL = BrokerLayers(
     dynamic={"log.retention.ms": "2"},
@@ -39,6 +40,16 @@ def test_the_strongest_layer_is_in_force_and_all_are_told() -> None:
         Synonym("log.retention.ms", "4", ConfigSource.STATIC_BROKER),
         Synonym("log.retention.ms", "604800000", ConfigSource.DEFAULT),
     )
+
+
+def test_unsafe_kafka_defaults_changes_only_the_default() -> None:
+    setting = replace(TOPIC_CONFIGS["retention.ms"], kafka_default="5")
+    unsafe = BrokerLayers(static={"unsafe.kafka.defaults": "True"})
+    assert _in_force(setting, {}, BrokerLayers()) == 604_800_000
+    assert _in_force(setting, {}, unsafe) == 5
+    assert _broker_synonyms(setting, unsafe) == [("log.retention.ms", "5", ConfigSource.DEFAULT)]
+    assert _in_force(setting, {"retention.ms": "1"}, unsafe) == 1
+    assert _in_force(setting, {}, unsafe._replace(dynamic={"log.retention.ms": "2"})) == 2
 
 
 def test_brokers_have_their_own_names_and_fixed_settings() -> None:
