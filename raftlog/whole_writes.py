@@ -43,3 +43,5 @@ def complete_short_writes() -> None:
             file = _UnbufferedFile(stream.fileno(), "w", closefd=False)
             text = io.TextIOWrapper(file, stream.encoding, stream.errors, write_through=True)
             setattr(sys, name, text)
+            # The log avoids waiting for its reader only if it writes to the process's own stream.
+            setattr(sys, f"__{name}__", text)

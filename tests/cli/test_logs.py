@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import select
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -108,8 +109,9 @@ def test_a_programs_own_log_may_fail_and_learns_who_has_logged() -> None:
 CHATTER = """
 import os, sys, structlog
 from cli import logs
-from raftlog import log_writer
+from raftlog import log_writer, whole_writes
 
+whole_writes.complete_short_writes()  # as at the start of each of our processes
 logs.configure("json")
 for number in range(300):
     structlog.get_logger().info("line", number=number, text="x" * 5000)
@@ -119,6 +121,11 @@ structlog.get_logger().info("last")
 """
 
 
+@pytest.fixture(params=["", "1"], ids=["buffered", "unbuffered"])
+def either_buffering(request, monkeypatch):
+    monkeypatch.setenv("PYTHONUNBUFFERED", request.param)
+
+
 def chatter(end: str = "") -> subprocess.Popen[bytes]:
     """It logs more than a pipe and the queue hold, and ends after a line of input."""
     pipes = dict.fromkeys(["stdin", "stdout", "stderr"], subprocess.PIPE)
@@ -126,13 +133,16 @@ def chatter(end: str = "") -> subprocess.Popen[bytes]:
     return subprocess.Popen([sys.executable, "-c", CHATTER + end], cwd=root, **pipes)
 
 
+@pytest.mark.usefixtures("either_buffering")
 def test_a_stalled_reader_delays_neither_the_work_nor_the_exit() -> None:
     with chatter() as process:
+        assert select.select([process.stderr], [], [], 60)[0]
         assert int(process.stderr.readline()) > 0
         process.stdin.close()
         assert process.wait(60) == 0
 
 
+@pytest.mark.usefixtures("either_buffering")
 @pytest.mark.parametrize("end", ["", "log_writer.flush(); os._exit(0)"])
 def test_a_reader_that_returns_gets_whole_lines_the_count_and_the_last_one(end) -> None:
     with chatter(end) as process:
