@@ -6,7 +6,6 @@ import io
 import os
 import ssl
 from collections.abc import Callable
-from contextlib import suppress
 from typing import Final
 
 from metadata.input.files import CERTIFICATES, InvalidFile, expanded, read_bytes, read_text
@@ -35,11 +34,13 @@ def read_pem(path: str, pkcs12: Callable[[bytes], str] | None = None) -> str:
             return pkcs12(data)
         if content.startswith(_DER_SEQUENCE):
             return ssl.DER_cert_to_PEM_cert(data)
-    with suppress(InvalidFile):
-        text = read_text(io.BytesIO(data), CERTIFICATES, latin1=True)
-        if "-----BEGIN " in text:
-            return text.encode("ascii", "replace").decode()  # around the blocks may be any text
-    raise InvalidFile(path, "the file is not in PEM format, nor a DER certificate or a key store")
+    if b"-----BEGIN " not in data.replace(b"\0", b""):  # so that UTF-16 gets its own error below
+        cause = "the file is not in PEM format, nor a DER certificate or a key store"
+        raise InvalidFile(path, cause)
+    file = io.BytesIO(data)
+    file.name = path
+    text = read_text(file, CERTIFICATES, errors="replace")  # Around the blocks may be any text.
+    return text.encode("ascii", "replace").decode()
 
 
 def _refusal(path: str, form: str, *, to_pem: bool) -> str:

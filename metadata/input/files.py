@@ -1,9 +1,9 @@
 """The one reader of users' files: paths, pipes and standard input.
 
-Text is UTF-8, or UTF-16 or UTF-32 with a byte order mark, and its lines end with LF, CRLF or CR.
-Callers get it without the mark, and with LF. The functions `read_*` return a whole file, which is
-limited by its `FileKind`. `lines`, `text_lines` and `blocks` stream, and the limit is for each
-line. All raise InvalidFile, whose message never shows content: it may be a secret.
+Text is UTF-8, with or without a byte order mark, and its lines end with LF, CRLF or CR. Callers get
+it without the mark, and with LF. The functions `read_*` return a whole file, which is limited by
+its `FileKind`. `lines`, `text_lines` and `blocks` stream, and the limit is for each line. All raise
+InvalidFile, whose message never shows content: it may be a secret.
 """
 
 from __future__ import annotations
@@ -52,16 +52,13 @@ PLAN: Final = FileKind("a list of partitions", 64 * MIB)
 RECORDS: Final = FileKind("a record", 64 * MIB)
 HISTORY: Final = FileKind("a history", 64 * MIB)
 
-_WIDE_MARKS: Final = {  # that of UTF-32-LE begins with that of UTF-16-LE
-    codecs.BOM_UTF32_LE: "UTF-32-LE",
-    codecs.BOM_UTF32_BE: "UTF-32-BE",
-    codecs.BOM_UTF16_LE: "UTF-16-LE",
-    codecs.BOM_UTF16_BE: "UTF-16-BE",
-}
 _MARK: Final = codecs.BOM_UTF8
+_MARKED_TEXT: Final = re.compile("\ufeff[^\0\ufffd]*?[\t-~]")
+"""A byte order mark, and valid characters up to the first one of ASCII, such as a line end."""
 _DOTTED_KEY: Final = re.compile(
     r"""(?>\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+){2,}+"""
 )
+NOT_UTF8: Final = "this is not UTF-8; save it as UTF-8"
 _TOO_DEEP: Final = f"nested too deep: the limit is {DEPTH_MAX} levels"
 _TOO_MANY_DIGITS: Final = "a number has too many digits"
 
@@ -124,17 +121,12 @@ def read_bytes(
     return data.getvalue()
 
 
-def read_text(source: Source, kind: FileKind, *, latin1: bool = False) -> str:
-    """Read a whole file as text. With `latin1`, a file that is not UTF-8 is read as ISO 8859-1."""
+def read_text(source: Source, kind: FileKind, *, errors: str = "strict") -> str:
+    """Read a whole file as text. `errors` is that of `bytes.decode`."""
     with _opened(source) as file:
         unlimited = kind._replace(bytes_max=sys.maxsize)
         text = b"".join(_blocks(_whole(file, source, kind), source, unlimited, binary=False))
-    try:
-        return decoded(text, source)
-    except InvalidFile:
-        if latin1:
-            return text.decode("latin-1")
-        raise
+    return decoded(text, source, errors=errors)
 
 
 def read_json(source: Source, kind: FileKind) -> Any:
@@ -145,11 +137,10 @@ def read_json(source: Source, kind: FileKind) -> Any:
 def blocks(source: Source, kind: FileKind, *, binary: bool = False) -> Iterator[bytes]:
     """Yield blocks of whole lines as soon as they arrive.
 
-    Each line ends with LF, except perhaps the last. UTF-16 and UTF-32 are converted to UTF-8; other
-    bytes are not checked to be UTF-8.
+    Each line ends with LF, except perhaps the last. The bytes are not checked to be UTF-8.
 
-    With `binary`, the lines may be any bytes. Then NUL is allowed, data that only begins like
-    UTF-16 is left as it is, and a single CR ends lines only in a text without any LF.
+    With `binary`, the lines may be any bytes. Then NUL is allowed, and a single CR ends lines only
+    in a text without any LF. A text in UTF-16 is still refused: its lines would be split wrongly.
     """
     with _opened(source) as file:
         yield from _blocks(_chunks(file, source), source, kind, binary=binary)
@@ -167,13 +158,13 @@ def text_lines(source: Source, kind: FileKind) -> Iterator[str]:
         yield decoded(line, source, number)
 
 
-def decoded(data: bytes, source: Source, line: int = 1) -> str:
+def decoded(data: bytes, source: Source, line: int = 1, *, errors: str = "strict") -> str:
     """Decode UTF-8, or raise InvalidFile. `line` is the line of `source` where `data` begins."""
     try:
-        return data.decode()
+        return data.decode(errors=errors)
     except UnicodeDecodeError as error:
         line += data.count(b"\n", 0, error.start)
-        raise InvalidFile(source, "this is not UTF-8; save it as UTF-8", line) from None
+        raise InvalidFile(source, NOT_UTF8, line) from None
 
 
 def parse_json(text: str, source: Source, line: int | None = None) -> Any:
@@ -280,11 +271,13 @@ def _whole(file: IO[bytes], source: Source, kind: FileKind) -> Iterator[bytes]:
 def _blocks(
     chunks: Iterator[bytes], source: Source, kind: FileKind, *, binary: bool
 ) -> Iterator[bytes]:
-    chunks = _as_utf8(chunks, binary=binary)
+    chunks = _without_mark(chunks)
     chunks = _binary_line_ends(chunks, kind) if binary else _line_ends(_without_nul(chunks))
     number = 1
     try:
         for block in _within_limit(_whole_lines(chunks, kind, binary=binary), kind):
+            if binary and number == 1:
+                _refuse_wide_text(block)
             if not binary and _MARK in block:  # files were joined
                 block = block.removeprefix(_MARK).replace(b"\n" + _MARK, b"\n")
             if block:
@@ -327,57 +320,17 @@ def _within_limit(found: Iterable[bytes], kind: FileKind) -> Iterator[bytes]:
         yield block
 
 
-def _as_utf8(chunks: Iterator[bytes], *, binary: bool) -> Iterator[bytes]:
+def _without_mark(chunks: Iterator[bytes]) -> Iterator[bytes]:
     head = b""
-    while any(len(head) < len(mark) and mark.startswith(head) for mark in (_MARK, *_WIDE_MARKS)):
-        if not (chunk := next(chunks, b"")):
-            break
+    while _MARK.startswith(head) and (chunk := next(chunks, b"")):
         head += chunk
-    mark = next((mark for mark in _WIDE_MARKS if head.startswith(mark)), None)
-    if mark is None:
-        yield from chain([head.removeprefix(_MARK)], chunks)
-        return
-    seen = [head[len(mark) :]]
-    if binary and not _begins_as_text(seen, chunks, _WIDE_MARKS[mark]):
-        yield from chain([mark], seen, chunks)
-    else:
-        yield from _converted(chain(seen, chunks), _WIDE_MARKS[mark])
+    return chain([head.removeprefix(_MARK)], chunks)
 
 
-def _begins_as_text(seen: list[bytes], chunks: Iterator[bytes], encoding: str) -> bool:
-    """Return whether the first line is text in `encoding`. Chunks read here are added to `seen`."""
-
-    def reading() -> Iterator[bytes]:
-        yield seen[0]
-        for chunk in chunks:
-            seen.append(chunk)
-            yield chunk
-
-    size = 0
-    try:
-        for text in _converted(reading(), encoding):
-            first, end, _ = text.partition(b"\n")
-            size += len(text)
-            if b"\0" in first:
-                return False
-            if end or size > CHUNK_BYTES:
-                return True
-    except _Unreadable:
-        return False
-    return size > 0 and not seen[-1].endswith(b"\n")
-
-
-def _converted(chunks: Iterable[bytes], encoding: str) -> Iterator[bytes]:
-    decoder = codecs.getincrementaldecoder(encoding)()
-    try:
-        for chunk in chunks:
-            yield decoder.decode(chunk).encode()
-        decoder.decode(b"", final=True)
-    except UnicodeDecodeError as error:
-        yield error.object[: error.start].decode(encoding).encode()
-        raise _Unreadable(
-            f"the file begins as {encoding}, but is invalid here: {error.reason}"
-        ) from None
+def _refuse_wide_text(start: bytes) -> None:
+    for encoding in ("UTF-16-LE", "UTF-16-BE", "UTF-32-LE", "UTF-32-BE"):
+        if _MARKED_TEXT.match(start[:KIB].decode(encoding, "replace")):
+            raise _Unreadable(f"this is {encoding}; save it as UTF-8")
 
 
 def _without_nul(chunks: Iterable[bytes]) -> Iterator[bytes]:

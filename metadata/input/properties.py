@@ -6,7 +6,8 @@ import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from metadata.input.files import InvalidFile, Source
+from metadata.input.files import NOT_UTF8, FileKind, InvalidFile, Source, read_text
+from metadata.input.text import is_utf8
 
 PROPERTIES_MAX: Final = 2_000
 _NOT_TEXT: Final = re.compile("[\0\ud800-\udfff]")
@@ -21,8 +22,17 @@ class Property(NamedTuple):
     line: int
 
 
+def read_properties(source: Source, kind: FileKind) -> str:
+    """Read the text of a properties file, or raise InvalidFile. Comments need not be UTF-8."""
+    text = read_text(source, kind, errors="surrogateescape")
+    for number, entry in _entries(text):
+        if not is_utf8(entry):
+            raise InvalidFile(source, NOT_UTF8, number)
+    return text.encode(errors="replace").decode()
+
+
 def parse_properties(text: str, source: Source) -> list[Property]:
-    """Parse the text from `read_text`, and return its properties in the file's order.
+    """Parse the text from `read_properties`, and return its properties in the file's order.
 
     If a name occurs twice, both are returned and the last one counts. Unlike in Java, a single word
     is refused: it is a mistake, and may be a password.

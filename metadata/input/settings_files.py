@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from metadata.input import files
 from metadata.input.files import InvalidFile
-from metadata.input.properties import PROPERTIES_MAX, parse_properties
+from metadata.input.properties import PROPERTIES_MAX, parse_properties, read_properties
 
 _TOMLLIB_OVERWRITE = "overwrite"
 """tomllib has no error code for a duplicate key, only this word in its message."""
@@ -27,7 +27,7 @@ class SettingsFile(NamedTuple):
 def read_settings(source: files.Source) -> str:
     """Read the text of a settings file, or raise InvalidFile."""
     is_javas = files.extension(files.name_of(source)) == ".properties"
-    return files.read_text(source, files.SETTINGS, latin1=is_javas)
+    return (read_properties if is_javas else files.read_text)(source, files.SETTINGS)
 
 
 def parse_settings(text: str, name: str) -> SettingsFile:

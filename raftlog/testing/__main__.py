@@ -135,11 +135,7 @@ def _shrink(options: SimOptions, failed: FailedSeed, given: argparse.Namespace) 
 
 
 def _read_schedule(path: Path) -> str:
-    """Read a file with the saved inputs of a simulation, in UTF-8 or in UTF-16 with a byte order
-    mark.
-
-    `metadata.input.files` decodes these encodings too, but raftlog must not import it.
-    """
+    """Read a file with the saved inputs of a simulation."""
     with open(os.path.expanduser(path), "rb") as file:
         data = file.read(SCHEDULE_MIB_MAX * 2**20 + 1)
     if len(data) > SCHEDULE_MIB_MAX * 2**20:
@@ -148,9 +144,9 @@ def _read_schedule(path: Path) -> str:
             "is it the right file?"
         )
     try:
-        return data.decode("utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig")
+        return data.decode("utf-8-sig")
     except UnicodeDecodeError:
-        raise Misconfigured("the file is not UTF-8; is it the right file?") from None
+        raise Misconfigured("the file is not UTF-8; save it as UTF-8") from None
 
 
 def _replay(path: Path) -> int:

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 from metadata.input import files
 from metadata.input.files import InvalidFile
-from metadata.input.properties import PROPERTIES_MAX, Property, parse_properties
+from metadata.input.properties import PROPERTIES_MAX, Property, parse_properties, read_properties
 from partitions.tools.client_settings import java_clients, registries
 from partitions.tools.client_settings.providers import files_of, resolved, uses_environment
 
@@ -94,7 +94,7 @@ def read_client_file(path: Path) -> ClientSettings:
 
     A relative path in the file is tried in the working directory, and then beside the file.
     """
-    text = files.read_text(path, files.CLIENT_SETTINGS, latin1=True)
+    text = read_properties(path, files.CLIENT_SETTINGS)
     given = _of_librdkafka(text) or parse_properties(text, path)
     found = translated(resolved(given, path), str(path))
     for name, value in found.settings.items():

@@ -10,7 +10,7 @@ from typing import Final
 
 from metadata.input import files
 from metadata.input.files import InvalidFile
-from metadata.input.properties import Property, parse_properties
+from metadata.input.properties import Property, parse_properties, read_properties
 from metadata.input.text import is_utf8
 
 _PROVIDERS: Final = "config.providers"
@@ -85,7 +85,7 @@ def _value(values: Mapping[str, str], provider: str, location: str, key: str) ->
 
 
 def _from_file(location: str, key: str) -> str:
-    text = files.read_text(files.expanded(location).absolute(), files.PASSWORDS, latin1=True)
+    text = read_properties(files.expanded(location).absolute(), files.PASSWORDS)
     return {each.name: each.value for each in parse_properties(text, location)}[key]
 
 

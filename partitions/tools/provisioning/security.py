@@ -22,6 +22,7 @@ from metadata.cluster.acls import (
 from metadata.cluster.records import AclSet, FirstUser
 from metadata.cluster.scram_credentials import ScramMechanism
 from metadata.input import files
+from metadata.input.properties import read_properties
 from partitions.tools.client_settings.client_files import ADDRESSES, read_client_file
 from partitions.tools.provisioning.first_users import first_users
 from raftlog import system
@@ -82,7 +83,7 @@ def prepare(
 def _set_addresses(file: Path, bootstrap: str) -> None:
     """Set `bootstrap.servers` in a client settings file, if it is outdated or missing. Files that
     older releases wrote do not have it."""
-    lines = files.read_text(file, files.CLIENT_SETTINGS, latin1=True).splitlines()
+    lines = read_properties(file, files.CLIENT_SETTINGS).splitlines()
     others = [line for line in lines if line.partition("=")[0].strip() != ADDRESSES]
     wanted = f"{ADDRESSES}={bootstrap}"
     if wanted not in lines:

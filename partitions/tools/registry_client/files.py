@@ -12,8 +12,7 @@ from partitions.registry.formats.json_text import without_comments
 from partitions.registry.formats.limits import SCHEMA_BYTES_MAX
 
 SCHEMAS: Final = files.FileKind("a schema", 4 * SCHEMA_BYTES_MAX)
-"""A schema file may be four times as large as a schema, because UTF-32 takes four bytes for a
-character."""
+"""A file may be larger than its schema, because line ends are converted before it is sent."""
 _EXTENSIONS: Final = {".avsc": "AVRO", ".proto": "PROTOBUF"}
 _PROTO: Final = re.compile(r"\s*(syntax|edition|package|import|option|message|enum)\b")
 _ONLY_AVRO: Final = ("record", "enum", "fixed", "map", "int", "long", "float", "double", "bytes")
@@ -27,8 +26,7 @@ def read_schema(path: Path, given_type: str | None, type_option: str = "--type")
     Raises InvalidFile. If the type cannot be detected, the message asks for the option
     `type_option`.
     """
-    is_proto = (given_type or _EXTENSIONS.get(files.extension(path))) == "PROTOBUF"
-    text = read_proto(path) if is_proto else files.read_text(path, SCHEMAS)
+    text = files.read_text(path, SCHEMAS)
     if not text.strip():
         raise InvalidFile(path, "the file is empty")
     bare = without_comments(text)
@@ -48,18 +46,6 @@ def read_schema(path: Path, given_type: str | None, type_option: str = "--type")
     if kind is None:
         raise InvalidFile(path, f"the file may be Avro or JSON Schema: give {type_option}")
     return kind, bare
-
-
-def read_proto(path: Path) -> str:
-    """Read a .proto file, or raise InvalidFile. As in protoc, its comments need not be UTF-8."""
-    try:
-        return files.read_text(path, SCHEMAS)
-    except InvalidFile:
-        if path.is_file():
-            text = files.read_text(path, SCHEMAS, latin1=True)
-            if without_comments(text).isascii():
-                return text
-        raise
 
 
 def _is_schema(text: object) -> bool:

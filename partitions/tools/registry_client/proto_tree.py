@@ -11,7 +11,7 @@ from typing import NamedTuple
 from metadata.input.files import InvalidFile
 from partitions.registry import formats
 from partitions.tools.errors import Invalid, PreconditionFailed
-from partitions.tools.registry_client.files import read_proto
+from partitions.tools.registry_client.files import SCHEMAS
 
 
 class ProtoFile(NamedTuple):
@@ -68,7 +68,7 @@ def _files(root: Path, import_paths: Sequence[Path]) -> dict[str, ProtoFile]:
         name, path = waiting.pop()
         if name in found:
             continue
-        text = read_proto(path)
+        text = files.read_text(path, SCHEMAS)
         try:
             imports = [
                 each for each in dict.fromkeys(ProtoSource(text).imports) if not is_built_in(each)

@@ -110,7 +110,7 @@ def test_an_option_with_a_typographic_dash_is_not_a_name(quorate, default, word)
 
 
 def password(value):
-    Path("secrets").write_bytes("a=from a file\r\n".encode("utf-16"))
+    Path("secrets").write_bytes("a=from a file\r\n".encode("utf-8-sig"))
     Path("c").write_text(f"{PROVIDERS}sasl.password={value}")
     found = read_client_file(Path("c"))
     assert not found.ignored

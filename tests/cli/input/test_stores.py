@@ -29,7 +29,7 @@ STORES = "ssl.truststore.location=trust\nssl.keystore.location=own\n"
 def as_pem():
     Path("trust").write_bytes(trustme.CA().cert_pem.bytes() + ROOT.cert_pem.bytes())
     key = KEY.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, LOCKED)
-    Path("own").write_text((key + CHAIN).decode(), "utf-16", newline="\r\n")
+    Path("own").write_text((key + CHAIN).decode(), "utf-8-sig", newline="\r\n")
     return STORES + "ssl.keystore.type=PEM\nssl.key.password=changeit"
 
 

@@ -30,7 +30,7 @@ def test_a_number_means_this_machine():
 
 def test_a_file_of_machines(tmp_path):
     file = tmp_path / "nodes"
-    file.write_bytes("# ours\r\nn1\r\n\r\n me@example.org@10.0.0.2:2222 # new\r\n".encode("utf-16"))
+    file.write_text("# ours\r\nn1\r\n\r\n me@example.org@10.0.0.2:2222 # new\r\n", "utf-8-sig")
     nodes, ssh = given(f"--nodes-file={file}")
     assert (nodes, ssh.logins) == (
         2,

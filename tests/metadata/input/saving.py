@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from itertools import product
 
-ENCODINGS = ("utf-8", "utf-8 marked", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be")
+ENCODINGS = ("utf-8", "utf-8 marked")
+REFUSED = ("utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be")
 WAYS = list(product(ENCODINGS, ("\n", "\r\n", "\r")))
 
 

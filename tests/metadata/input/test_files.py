@@ -10,7 +10,7 @@ import pytest
 
 from metadata.input import files
 from metadata.input.files import FileKind, InvalidFile
-from tests.metadata.input.saving import WAYS, saved
+from tests.metadata.input.saving import REFUSED, WAYS, saved
 
 SMALL = FileKind("a test", 1024)
 
@@ -70,8 +70,6 @@ def test_a_stream_stops_at_the_first_bad_line_and_names_it(seed):
     [
         (b"a\r\n# caf\xe9\r\n", "line 2: this is not UTF-8; save it as UTF-8"),
         ("a=1".encode("utf-16-le"), "line 1: this is not text"),
-        ("\ufeffa\nb".encode("utf-16-le") + b"\0\xd8a\0", "line 2: the file begins as UTF-16-LE"),
-        ("\ufeffa\nb".encode("utf-16-be")[:-1], "line 2: the file begins as UTF-16-BE"),
         (b"x" * 1025, "larger than 1 KiB, the limit for a test"),
     ],
 )
@@ -79,6 +77,19 @@ def test_a_refusal_names_file_line_and_cause(tmp_path, data, message):
     (tmp_path / "f").write_bytes(data)
     with pytest.raises(InvalidFile, match=f"^{tmp_path}/f.*{message}"):
         files.read_text(tmp_path / "f", SMALL)
+
+
+@pytest.mark.parametrize("encoding", REFUSED)
+@pytest.mark.parametrize("text", ["a", "a:1\nb:2\n", "一上\n二\n"])
+@pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
+def test_a_wide_encoding_is_refused_before_its_first_line(encoding, text, end):
+    data = saved(text, encoding, end)
+    with pytest.raises(InvalidFile, match="save it as UTF-8"):
+        files.read_text(io.BytesIO(data), SMALL)
+    with pytest.raises(InvalidFile, match="save it as UTF-8"):
+        next(files.text_lines(io.BytesIO(data), SMALL))
+    with pytest.raises(InvalidFile, match=f"line 1: this is {encoding.upper()}; save it as UTF-8"):
+        next(files.lines(io.BytesIO(data), SMALL, binary=True))
 
 
 def test_endless_input_is_refused():

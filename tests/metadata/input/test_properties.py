@@ -9,6 +9,7 @@ import pytest
 
 from metadata.input.files import InvalidFile
 from metadata.input.properties import parse_properties
+from metadata.input.settings_files import read_settings
 from metadata.settings import InvalidSettings, load_settings
 
 KAFKAS = """# One broker
@@ -57,6 +58,16 @@ def test_kafkas_file_is_a_brokers_file(name, monkeypatch):
     assert [each.host for each in settings.advertised_listeners] == ["broker1"]
     assert settings.count_in_file == 7
     assert "num.network.threads" in settings.warnings[0]
+
+
+def test_only_comments_may_have_another_encoding(tmp_path):
+    file = tmp_path / "server.properties"
+    file.write_bytes(b"# J\xfcrgen\n ! \xe9\n" + "a=é\n".encode())
+    assert parse_properties(read_settings(file), file) == [("a", "é", 3)]
+    for entry in (b"a=J\xfcrgen", b"a=b\\\n#\xfc"):
+        file.write_bytes(b"# \xfc\n" + entry)
+        with pytest.raises(InvalidFile, match=r"server\.properties, line 2: this is not UTF-8"):
+            read_settings(file)
 
 
 def test_kafkas_file_under_the_name_of_ours_is_explained():

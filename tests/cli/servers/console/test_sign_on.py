@@ -701,7 +701,7 @@ def test_a_provider_cannot_name_a_file_or_a_script(provider):
 
 
 def test_the_client_secret_follows_its_file(tmp_path):
-    (file := tmp_path / "secret").write_text("first\r\n", encoding="utf-16")
+    (file := tmp_path / "secret").write_text("first\r\n", encoding="utf-8-sig")
     secret = ClientSecret(file)
     for text, current in (("", "first"), ("second\n", "second"), ("a\nb", "second")):
         file.write_text(text)

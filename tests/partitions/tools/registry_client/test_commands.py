@@ -95,7 +95,7 @@ def test_a_permanent_deletion_follows_a_soft_one(quorate, registry):
     assert "deleted permanently" in quorate("schema", "delete", "s", "--permanent").out
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 @pytest.mark.parametrize(
     "text, kind",
     [

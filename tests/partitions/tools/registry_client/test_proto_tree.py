@@ -16,9 +16,7 @@ def test_linked_folders_are_read_once(tmp_path):
     assert names == ["linked/a.proto", "own/a.proto"]
 
 
-def test_only_comments_may_be_latin_1(tmp_path):
-    (tmp_path / "a.proto").write_text("// Größe\nmessage A {}", "latin-1")
-    assert read_tree(tmp_path, [])[0].text.startswith("// Größe")
+def test_another_encoding_is_refused(tmp_path):
     (tmp_path / "a.proto").write_text('option java_package = "Größe";', "latin-1")
     with pytest.raises(InvalidFile, match="line 1: this is not UTF-8"):
         read_tree(tmp_path, [])
