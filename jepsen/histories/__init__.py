@@ -3,7 +3,6 @@
 - `operation` defines the lines of a history.
 - `files` stores histories as JSON lines.
 - `edn` reads and writes Jepsen's format, so that either suite can check the other's histories.
-  `plain_edn` is its fast path.
 - `foreign` fills in what other programs' histories omit.
 - `subhistories` prepares histories for the checkers of single objects.
 """

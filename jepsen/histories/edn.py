@@ -17,15 +17,11 @@ from pathlib import Path
 from sys import intern
 from typing import Any, Final
 
-from jepsen.histories import plain_edn
 from jepsen.histories.foreign import with_defaults
 from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, POLL, REBALANCE, Op, new
-from metadata.input.files import DEPTH_MAX, HISTORY, MIB, InvalidFile, blocks, decoded
+from metadata.input.files import DEPTH_MAX, HISTORY, MIB, InvalidFile, text_lines
 
 CAUSE_CHARACTERS_MAX: Final = 200
-LINES_AT_ONCE: Final = 50
-"""The fast parser for simple EDN (`plain_edn`) gets this many lines at once. If it cannot read one
-of them, all go to the general, slower parser."""
 LINE_CHARACTERS: Final = 100_000
 """A line of EDN with more characters than this is tokenized lazily, so that a syntax error is found
 before the whole line has been processed."""
@@ -61,24 +57,14 @@ _CONSTANTS: Final = {
 
 def read(path: Path) -> Iterator[Op]:
     """Read a sequence of operations, or vectors of them. ValueError names the invalid line."""
-    reader, number = _Reader(), 1
-    for block in blocks(path, HISTORY):
-        lines = decoded(block, path, number).removesuffix("\n").split("\n")
-        for start in range(0, len(lines), LINES_AT_ONCE):
-            some = lines[start : start + LINES_AT_ONCE]
-            found = reader.feed_plain("\n".join(some))
-            yield from found or _line_by_line(reader, some, path, number + start)
-        number += len(lines)
-    if reader.is_inside():
-        raise InvalidFile(path, "it ends inside an operation, or before its last bracket")
-
-
-def _line_by_line(reader: _Reader, lines: list[str], path: Path, first: int) -> Iterator[Op]:
-    for number, line in enumerate(lines, first):
+    reader = _Reader()
+    for number, line in enumerate(text_lines(path, HISTORY), 1):
         try:
             yield from reader.feed(line)
         except ValueError as error:
             raise InvalidFile(path, str(error)[:CAUSE_CHARACTERS_MAX], number) from error
+    if reader.is_inside():
+        raise InvalidFile(path, "it ends inside an operation, or before its last bracket")
 
 
 class _Reader:
@@ -98,23 +84,6 @@ class _Reader:
     def is_inside(self) -> bool:
         """Return whether a bracket or a string is still open."""
         return bool(self._outer or self._string)
-
-    def feed_plain(self, text: str) -> list[Op]:
-        """Parse lines of whole operations with the fast parser `plain_edn`.
-
-        If it cannot read them, return an empty list; the caller must then `feed` each line.
-        """
-        outer = self._outer
-        is_between = not outer or (len(outer) == 1 and outer[0][0] != "{")
-        if not is_between or self._string or self._items or len(text) > HISTORY.bytes_max:
-            return []
-        try:
-            found = list(map(_operation, plain_edn.values(text) or ()))
-        except ValueError:
-            return []
-        if found:
-            self._size = 0
-        return found
 
     def feed(self, line: str) -> list[Op]:
         """Parse one more line, and return the operations that end on it."""

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from jepsen.histories import edn, plain_edn
+from jepsen.histories import edn
 from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op
 from tests.jepsen.checkers.brokers import Run
 
@@ -96,42 +96,7 @@ def test_the_limit_is_for_each_operation(tmp_path: Path, monkeypatch: pytest.Mon
         read(tmp_path / "history.edn", OPERATION % ("[" + "1\n" * 50 + "]"))
 
 
-PIECES = [
-    *("[", "]", "{", "}", "#{", "(", ")", " ", " ", " ", ",", "\n", ";", "#_", "\\", '"', ":", "#"),
-    *(
-        ":a",
-        ":nil",
-        "::b",
-        '"x :y]"',
-        '"\\""',
-        '""',
-        "nil",
-        "null",
-        "true",
-        "NaN",
-        "1",
-        "-2.5",
-        "01",
-    ),
-    *("[1 :a]", "{:k nil}", "{1 [2]}", "#{3}", "[ ]", "{ }", "1e3", "2N", "#jepsen.history.Op{"),
-]
-
-
-def test_plain_lines_are_read_like_all_others() -> None:
-    random, plain = Random(1), 0
-    for _ in range(5000):
-        text = OPERATION % f"[{random.choice(('', ' ')).join(random.choices(PIECES, k=3))}]"
-        if found := edn._Reader().feed_plain(text):
-            plain += 1
-            reader = edn._Reader()
-            assert [op for line in text.split("\n") for op in reader.feed(line)] == found, text
-    assert plain > 200
-    assert plain_edn.values('#jepsen.history.Op{:a [1 "b"], 2 #{nil}}') == [
-        {"a": [1, "b"], "2": [None]}
-    ]
-
-
-def test_a_wrong_line_among_plain_ones_is_named(tmp_path: Path) -> None:
+def test_a_wrong_line_among_many_is_named(tmp_path: Path) -> None:
     good = f"{OPERATION % 1}\n" * 3000
     with pytest.raises(ValueError, match="line 3002: the type"):
         read(tmp_path / "history.edn", f"[\n{good}{{:type :okay :f :read}}\n{good}]")
@@ -140,5 +105,6 @@ def test_a_wrong_line_among_plain_ones_is_named(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "text", ['"a', '[1] "a', '"' + '\\"' * 10**6, ":" * 10**6 + '"', '[:a"b"]'], ids=len
 )
-def test_texts_without_an_end_are_not_plain(text: str) -> None:
-    assert plain_edn.values(text) is None
+def test_texts_without_an_end_are_refused(tmp_path: Path, text: str) -> None:
+    with pytest.raises(ValueError, match=r"history\.edn"):
+        read(tmp_path / "history.edn", text)
