@@ -30,6 +30,7 @@ Both halves may use:
 - `wire`, which encodes and decodes Kafka's messages, and `records` for its record batches. Neither
   does I/O.
 - `object_stores`, which reaches S3, GCS, Azure and folders, for tiered storage and for backups.
+- `urls`, which fetches keys and tokens from identity providers.
 - the small definitions in `errors`, `pending`, `internal_topics`, `lag`, `loggers`, `health_causes`
   and `stop_risks`.
 

@@ -14,15 +14,14 @@ from collections.abc import Callable, Mapping
 from http import HTTPStatus
 from http.client import HTTPException
 from typing import Final
-from urllib import request
 from urllib.error import HTTPError
 from urllib.parse import urlencode
 
 from partitions.client import FailureStage
 from partitions.client.errors import TokenUnavailable
 from partitions.client.security.authentication import SecretRefused, refused
+from partitions.urls import fetch
 
-RESPONSE_BYTES_MAX: Final = 1 << 20
 KEPT_S: Final = 30.0
 """A token is reused for at most this many seconds, unless the provider has no new one."""
 LIFETIME_USED: Final = 0.5
@@ -39,14 +38,6 @@ def unsigned(claims: Mapping[str, object]) -> str:
     """Build an unsigned JSON Web Token with these claims. Brokers only accept it in test setups."""
     parts = [json.dumps(each).encode() for each in ({"alg": "none"}, claims)]
     return "".join(f"{urlsafe_b64encode(each).decode().rstrip('=')}." for each in parts)
-
-
-class _NoRedirects(request.HTTPRedirectHandler):
-    """Refuses redirects, which could lead from HTTPS to HTTP, where anybody can respond with a
-    token."""
-
-    def redirect_request(self, *_: object, **__: object) -> None:
-        return None
 
 
 class Provider:
@@ -66,11 +57,7 @@ class Provider:
         For Azure's metadata service, `form` is None: that service takes a GET without a proxy.
         """
         self._url, self._form, self._secret = url, form, secret
-        proxies = request.ProxyHandler(None if form else {})
-        self._opener = request.build_opener(
-            request.HTTPSHandler(context=tls), proxies, _NoRedirects
-        )
-        self._timeout_s = timeout_s
+        self._tls, self._timeout_s = tls, timeout_s
         self._lock = threading.Lock()
         self._token = ""
         self._asked_s = self._due_s = self._expires_s = -math.inf
@@ -122,15 +109,16 @@ class Provider:
 
     def _fetch(self) -> tuple[str, float | None]:
         """Return a new token, and its lifetime in seconds if the provider tells that."""
-        if self._form is None:
-            asking = request.Request(self._url, headers={"Metadata": "true"})
-        else:
-            asking = request.Request(self._url, urlencode(self._form()).encode())
+        form = None if self._form is None else urlencode(self._form()).encode()
+        is_azure = form is None
+        headers = {"Metadata": "true"} if is_azure else {}
         if self._secret is not None:
             basic = b64encode(":".join(self._secret).encode()).decode()
-            asking.add_unredirected_header("Authorization", f"Basic {basic}")
-        with self._opener.open(asking, timeout=self._timeout_s) as response:
-            document = json.loads(response.read(RESPONSE_BYTES_MAX))
+            headers["Authorization"] = f"Basic {basic}"
+        response = fetch(
+            self._url, form, headers, tls=self._tls, step_s=self._timeout_s, use_proxy=not is_azure
+        )
+        document = json.loads(response)
         token = document.get("access_token") if isinstance(document, dict) else None
         if not isinstance(token, str) or not _TOKEN.fullmatch(token):
             raise ValueError("the token endpoint's response has no access_token")

@@ -9,14 +9,13 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from http.client import HTTPException
-from typing import IO, TYPE_CHECKING, Any, Final, NoReturn
+from typing import TYPE_CHECKING, Final, NoReturn
 from urllib.error import HTTPError
-from urllib.request import HTTPRedirectHandler, HTTPSHandler, Request, build_opener
 
 import structlog
 import trio
 
-from raftlog import system
+from partitions.urls import fetch
 from raftlog.backoff import Backoff
 from raftlog.host.threads import in_thread
 
@@ -25,48 +24,8 @@ if TYPE_CHECKING:
 
 log = structlog.get_logger()
 
-ANSWER_BYTES_MAX: Final = 1024 * 1024
-READ_BYTES: Final = 65_536
-STEP_S: Final = 10.0
-"""The timeout for connecting to an identity provider, and for each read."""
-FETCH_S: Final = 30.0
-"""The timeout for the whole response, once it has begun."""
 AWAITED_S: Final = 2.0
 """Logins with an unknown key wait at most this long for a fetch, counted from the first of them."""
-HEADERS: Final = {"User-Agent": "quorate", "Accept": "application/json, application/jwk-set+json"}
-"""The User-Agent is set because firewalls in front of some issuers refuse Python's default one."""
-
-
-class _NoRedirects(HTTPRedirectHandler):
-    """Refuses HTTP redirects, so that keys come from the configured URL or not at all."""
-
-    def redirect_request(self, *_: Any) -> None:
-        return None
-
-
-def fetch(url: str, form: bytes | None = None, headers: dict[str, str] | None = None) -> bytes:
-    """Download a URL, or post `form` to it, blocking. Failures raise OSError, HTTPException or
-    ValueError."""
-    parts, size = [], 0
-    opener = build_opener(_NoRedirects, HTTPSHandler(context=system.client_context()))
-    with opener.open(Request(url, form, HEADERS | (headers or {})), timeout=STEP_S) as answer:
-        deadline = time.monotonic() + FETCH_S
-        while part := _read(answer):
-            parts.append(part)
-            size += len(part)
-            if size > ANSWER_BYTES_MAX or time.monotonic() > deadline:
-                raise ValueError(
-                    f"the response has more than {ANSWER_BYTES_MAX} bytes, "
-                    f"or takes longer than {FETCH_S:g} s"
-                )
-    return b"".join(parts)
-
-
-def _read(answer: IO[bytes]) -> bytes:
-    """Return the bytes that have arrived. A plain `read` would block until its buffer is full."""
-    read = getattr(answer, "read1", answer.read)
-    data: bytes = read(READ_BYTES)
-    return data
 
 
 async def fetch_keys(key_sets: Sequence[IssuerKeys]) -> None:

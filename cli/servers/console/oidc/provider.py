@@ -39,7 +39,7 @@ from partitions.security.sasl.json_web_tokens import (
     signed_claims,
     unverified_claims,
 )
-from partitions.server.host.key_sets import fetch
+from partitions.urls import fetch
 
 T = TypeVar("T")
 SKEW_S: Final = 60
