@@ -1,4 +1,4 @@
-"""Implements as much of HTTP/1.1 as a GET without a body needs, for untrusted clients.
+"""Limits and parses the admin port's requests, which are GETs without a body, with h11.
 
 A request consists only of its head: the request line and the headers up to an empty line, at most
 HEAD_BYTES_MAX in all. Every response closes the connection. Any other request is rejected with a
@@ -9,35 +9,23 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from http import HTTPStatus
 from types import MappingProxyType
 from typing import NamedTuple
+
+import h11
 
 HEAD_BYTES_MAX = 8192
 LINE_BYTES_MAX = 2048
 """An HTTP request line may have at most this many bytes."""
 HEADERS_MAX = 64
 
-REASONS = MappingProxyType(
-    {
-        200: "OK",
-        400: "Bad Request",
-        404: "Not Found",
-        405: "Method Not Allowed",
-        414: "URI Too Long",
-        431: "Request Header Fields Too Large",
-        500: "Internal Server Error",
-        503: "Service Unavailable",
-        505: "HTTP Version Not Supported",
-    }
-)
 PLAIN = "text/plain; charset=utf-8"
 JSON = "application/json"
 
 _END = b"\r\n\r\n"
-_LINE = re.compile(rb"([!-~]+) ([!-~]+) HTTP/([0-9])\.([0-9])")
-_HEADER = re.compile(rb"([!#$%&'*+\-.^_`|~0-9A-Za-z]+):([\t -~\x80-\xff]*)")
-"""No two parts of this pattern can match the same bytes, so a hostile header is rejected in linear
-time."""
+_CONTROL = re.compile(rb"[\0-\x08\n-\x1f\x7f]")
+"""h11 takes quadratic time to refuse a header that has one of these after many spaces."""
 
 
 class HttpRequest(NamedTuple):
@@ -77,41 +65,31 @@ def head_length(data: bytes | bytearray) -> int:
 
 def parse(head: bytes) -> HttpRequest:
     """Parse the request line and headers, including the final empty line, or raise HttpRefused."""
-    line, *headers = head.removesuffix(_END).split(b"\r\n")
-    match = _LINE.fullmatch(line)
-    if match is None:
-        raise HttpRefused(400, "the first line is not that of an HTTP request")
-    method, target, major, minor = match.groups()
-    if major != b"1":
+    if _CONTROL.search(head.replace(b"\r\n", b"")):
+        raise HttpRefused(400, "the request has a control character")
+    parser = h11.Connection(h11.SERVER)
+    parser.receive_data(head)
+    try:
+        request = parser.next_event()
+    except h11.RemoteProtocolError:  # Its message quotes the request.
+        request = None
+    if not isinstance(request, h11.Request):
+        raise HttpRefused(400, "the request is malformed, or has no Host header")
+    if not request.http_version.startswith(b"1."):
         raise HttpRefused(505, "only HTTP/1.1 is supported")
-    if method != b"GET":
+    if request.method != b"GET":
         raise HttpRefused(405, "only GET is supported")
-    if not target.startswith(b"/"):
+    if not request.target.startswith(b"/"):
         raise HttpRefused(
             400, "the target in the HTTP request line is not a path that begins with /"
         )
-    fields = _headers(headers)
-    if minor != b"0" and "host" not in fields:
-        raise HttpRefused(400, "there is no Host header")
-    if fields.get("content-length", "0") != "0" or "transfer-encoding" in fields:
-        raise HttpRefused(400, "a GET must not have a body")
-    path, _, query = target.decode("ascii").partition("?")
-    return HttpRequest(path, fields.get("accept", "").lower(), query)
-
-
-def _headers(lines: list[bytes]) -> dict[str, str]:
-    if len(lines) > HEADERS_MAX:
+    if len(request.headers) > HEADERS_MAX:
         raise HttpRefused(431, f"there are more than {HEADERS_MAX} headers")
-    fields: dict[str, str] = {}
-    for line in lines:
-        match = _HEADER.fullmatch(line)
-        if match is None:
-            raise HttpRefused(400, "a header is malformed")
-        name, value = match[1].decode("ascii").lower(), match[2].strip(b" \t").decode("latin-1")
-        if name in fields and name in ("host", "content-length"):
-            raise HttpRefused(400, f"there are two {name} headers")
-        fields[name] = f"{fields[name]}, {value}" if name in fields else value
-    return fields
+    if not isinstance(parser.next_event(), h11.EndOfMessage):
+        raise HttpRefused(400, "a GET must not have a body")
+    path, _, query = request.target.decode("ascii").partition("?")
+    accept = b", ".join(value for name, value in request.headers if name == b"accept")
+    return HttpRequest(path, accept.decode("latin-1").lower(), query)
 
 
 def response_head(
@@ -126,5 +104,8 @@ def response_head(
         "Connection": "close",
         **more,
     }
-    lines = [f"HTTP/1.1 {status} {REASONS[status]}", *(f"{k}: {v}" for k, v in fields.items())]
+    lines = [
+        f"HTTP/1.1 {status} {HTTPStatus(status).phrase}",
+        *(f"{k}: {v}" for k, v in fields.items()),
+    ]
     return "\r\n".join([*lines, "", ""]).encode("ascii")

@@ -11,10 +11,9 @@ from typing import Final
 
 from partitions.tools.errors import PreconditionFailed
 
-CONSOLE: Final = {"h11": "h11", "jinja2": "jinja2", "re2": "google-re2", "starlette": "starlette"}
+CONSOLE: Final = {"jinja2": "jinja2", "re2": "google-re2", "starlette": "starlette"}
 OIDC: Final = {"authlib": "authlib", "joserfc": "joserfc"}
 REGISTRY: Final = {
-    "h11": "h11",
     "fastavro": "fastavro",
     "jsonschema": "jsonschema",
     "grpc_tools": "grpcio-tools",
@@ -23,7 +22,7 @@ REGISTRY: Final = {
 }
 TABLES: Final = {
     **{name: name for name in ("duckdb", "numpy", "ptars", "pyarrow")},
-    **{module: package for module, package in REGISTRY.items() if module != "h11"},
+    **REGISTRY,
 }
 
 

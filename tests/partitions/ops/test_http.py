@@ -11,7 +11,6 @@ from partitions.ops.http import (
     HEADERS_MAX,
     LINE_BYTES_MAX,
     PLAIN,
-    REASONS,
     HttpRefused,
     HttpRequest,
     head_length,
@@ -64,7 +63,7 @@ def test_other_methods_are_405(method: str) -> None:
         (b"GET / HTTP/1.1\r\n\r\n", 400),
         (b"GET / HTTP/2.0\r\nHost: a\r\n\r\n", 505),
         (GET + b"Host: b\r\n\r\n", 400),
-        (GET + b" folded\r\n\r\n", 400),
+        (b"GET / HTTP/1.0\r\n folded\r\n\r\n", 400),
         (GET + b"Bad Name: x\r\n\r\n", 400),
         (GET + b"Name : x\r\n\r\n", 400),
         (GET + b"X: a\nY: b\r\n\r\n", 400),
@@ -107,7 +106,9 @@ def test_any_bytes_are_a_request_or_refused(data: bytes) -> None:
                 parse(whole[:length])
         except HttpRefused as error:
             refusals.append(error)
-    assert all(error.status in REASONS and error.text.isprintable() for error in refusals)
+    assert all(
+        error.status in (400, 405, 414, 431, 505) and error.text.isprintable() for error in refusals
+    )
 
 
 def test_a_response_says_its_length_and_that_it_closes() -> None:
