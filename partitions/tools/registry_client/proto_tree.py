@@ -8,7 +8,7 @@ from graphlib import CycleError, TopologicalSorter
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
-from metadata.input.files import InvalidFile
+from metadata.input.files import InvalidFile, read_text
 from partitions.registry import formats
 from partitions.tools.errors import Invalid, PreconditionFailed
 from partitions.tools.registry_client.files import SCHEMAS
@@ -68,7 +68,7 @@ def _files(root: Path, import_paths: Sequence[Path]) -> dict[str, ProtoFile]:
         name, path = waiting.pop()
         if name in found:
             continue
-        text = files.read_text(path, SCHEMAS)
+        text = read_text(path, SCHEMAS)
         try:
             imports = [
                 each for each in dict.fromkeys(ProtoSource(text).imports) if not is_built_in(each)
