@@ -18,7 +18,7 @@ import sys
 import tomllib
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
-from itertools import chain
+from itertools import chain, islice
 from pathlib import Path
 from typing import IO, Any, Final, NamedTuple
 
@@ -276,8 +276,6 @@ def _blocks(
     number = 1
     try:
         for block in _within_limit(_whole_lines(chunks, kind, binary=binary), kind):
-            if binary and number == 1:
-                _refuse_wide_text(block)
             if not binary and _MARK in block:  # files were joined
                 block = block.removeprefix(_MARK).replace(b"\n" + _MARK, b"\n")
             if block:
@@ -329,7 +327,7 @@ def _without_mark(chunks: Iterator[bytes]) -> Iterator[bytes]:
 
 def _refuse_wide_text(start: bytes) -> None:
     for encoding in ("UTF-16-LE", "UTF-16-BE", "UTF-32-LE", "UTF-32-BE"):
-        if _MARKED_TEXT.match(start[:KIB].decode(encoding, "replace")):
+        if _MARKED_TEXT.match(start.decode(encoding, "replace")):
             raise _Unreadable(f"this is {encoding}; save it as UTF-8")
 
 
@@ -360,6 +358,7 @@ def _binary_line_ends(chunks: Iterator[bytes], kind: FileKind) -> Iterator[bytes
         size += len(chunk)
         if b"\n" in chunk or size > kind.bytes_max + 1:
             break
+    _refuse_wide_text(bytes(islice(chain.from_iterable(head), KIB)))
     is_text = not any(b"\n" in chunk or b"\0" in chunk for chunk in head) and _is_utf8(head)
     head.reverse()
     again = chain((head.pop() for _ in range(len(head))), chunks)
