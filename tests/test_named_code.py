@@ -88,15 +88,11 @@ def test_compiled_and_protected_modules_exist() -> None:
     assert [name for name in compiled + protected if not is_module(name)] == []
 
 
-def test_commands_and_lazy_or_former_names_can_be_imported() -> None:
+def test_commands_and_lazy_names_can_be_imported() -> None:
     named = [f"{entry.module}:{entry.attribute}" for entry in COMMANDS.values()]
     for module, text in sources():
         if "__getattr__ = " in text:
             named += [f"{module}:{name}" for name in import_module(module).__all__]
-        if module.endswith(".former_names"):
-            tables = [each for key, each in vars(import_module(module)).items() if key.isupper()]
-            homes = [item for each in tables if isinstance(each, dict) for item in each.items()]
-            named += [f"{home}:{name}" for name, home in homes]
     aliases = ast.parse((ROOT / "packaging/site/quorate/_aliases.py").read_text())
     (members,) = [each for each in aliases.body if ast.unparse(each).startswith("MEMBERS = ")]
     named += [f"{home}:{name}" for name, home in ast.literal_eval(members.value).items()]

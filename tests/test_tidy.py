@@ -27,11 +27,13 @@ LEFTOVER = re.compile(r"\b(TO" + r"DO|FIX" + r"ME|XX" + r"X)\b")
 
 KEEP_THEIR_NAMES = {
     "jepsen.faults.schedule.Fault",
+    "metadata.cluster.errors.ErrorCode",
     "partitions.client.client.Client",
     "partitions.errors.ErrorCode",
     "partitions.tools.errors.Failed",
 }
-"""Each shares its name only with a public class, and has the best claim to the field's term."""
+"""Each shares its name only with a public class, and has the best claim to the field's term.
+The two `ErrorCode` are both Kafka's codes: by name in the metadata, and by number on the wire."""
 PRINTED_BY_NAME = {
     "partitions.testing.copies.Violation",
     "raftlog.testing.invariants.history.Violation",
@@ -212,7 +214,6 @@ def test_a_package_defines_nothing_in_its_init() -> None:
     assert not offenders, report(offenders)
 
 
-@pytest.mark.filterwarnings("ignore:(raftlog|metadata).* is deprecated")
 def test_a_class_that_other_modules_use_has_a_name_of_its_own() -> None:
     """A search for the name then finds this class. Public names stay, and so do Kafka's in the
     stubs of its protocol, which are no `.py` files."""

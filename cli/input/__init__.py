@@ -6,7 +6,7 @@ ones before a command has changed anything.
 
 - `connection_options` reads the options that say where a command connects.
 - `encoding` rejects arguments that are not UTF-8, and `passwords` prompts for a new password.
-- `names` and `former_spellings` accept the spellings of Kafka's tools and of earlier releases.
+- `names` and `other_spellings` accept the spellings of Kafka's tools.
 - `pointers` runs or suggests our command or option when a user types that of another tool.
 - `completion` finds names for shell completion, and `shells` passes them to bash, zsh and fish.
 """

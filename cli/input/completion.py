@@ -72,7 +72,7 @@ def _settings(ctx: click.Context) -> list[str]:
         return sorted(each.name for each in OF_ONE_GROUP)
     if ctx.params.get("broker") is None and not ctx.params.get("cluster"):
         return sorted(TOPIC_CONFIGS)
-    shown = ctx.command.name in ("describe", "get")
+    shown = ctx.command.name == "describe"
     return sorted(name for name, about in BROKER_CONFIGS.items() if about.dynamic or shown)
 
 

@@ -20,7 +20,7 @@ DESTRUCTIVE: Final = frozenset(
     (
         *("delete", "del", "delete-offsets", "remove", "unset", "revoke", "trim", "compact"),
         *("reset-offsets", "abort", "decommission", "replace", "upgrade", "promote"),
-        *("re-replicate", "refill"),
+        "re-replicate",
     )
 )
 """Commands with these names destroy something or cannot be undone, so they first print which

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 
 import click
 
-from cli.input.former_spellings import Spelling
+from cli.input.other_spellings import Spelling
 from metadata.input.text import is_utf8
 from partitions.tools.errors import Failed, Invalid
 

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 import click
 
-from cli.input.former_spellings import Spelling
+from cli.input.other_spellings import Spelling
 
 
 class Accepted(NamedTuple):

@@ -45,12 +45,7 @@ ACLs and audit log. They are encoded like Kafka's flexible versions, and their s
 `partitions/wire/schemas/quorate`. Times are milliseconds since 1970.
 
 ApiVersions lists them only to a client whose `client_software_name` is `{OWN_SOFTWARE}`, so other
-clients see exactly Kafka's list. Apache Kafka and earlier releases list none: do not send them one.
-
-Earlier releases asked for some of these through settings, which keeps working: DescribeConfigs and
-IncrementalAlterConfigs with the resource type 100 list the object store and resume tiering, the key
-`remote.log.state` of a topic gives DescribeTiers as JSON, and setting `compaction.requested.ms` is
-CompactTopic.
+clients see exactly Kafka's list. Apache Kafka lists none: do not send them one.
 """
 
 BEYOND: dict[ApiKey, dict[int, str]] = {

@@ -36,7 +36,6 @@ Commands are `quorate NOUN VERB`, with the verbs `list`, `describe`, `create`, `
 where these fit; `quorate meta` has those of etcdctl. Whatever deletes or moves something has
 `--dry-run`, which changes nothing and shows what would happen. It needs permission to describe the
 thing, and in general does not prove the permission to change it. A data directory is `--data-dir`.
-Spellings of earlier releases, such as `acl add`, `--data` and `--validate-only`, keep working.
 
 ## Failures
 

@@ -29,18 +29,6 @@ ARGUMENTS = {
 }
 """For commands whose example in the help names other machines, or files that do not exist."""
 
-FORMER_NAMES = {
-    "broker": {"refill": "re-replicate"},
-    "cluster": {"wishes": "operations"},
-    "container": {"found": "bootstrap"},
-    "acl": {"add": "create", "remove": "delete"},
-    "config": {"get": "describe"},
-    "profile": {"set": "alter", "show": "describe"},
-    "queue": {"stats": "list"},
-    "quota": {"remove": "delete"},
-    "storage": {"show": "describe"},
-}
-
 
 class Command(NamedTuple):
     name: str
@@ -68,8 +56,6 @@ def _below(group: click.Group, words: tuple[str, ...]) -> Iterator[Command]:
     context = click.Context(group)
     for name in group.list_commands(context):
         command = group.get_command(context, name)
-        if name in FORMER_NAMES.get(" ".join(words), ()):
-            continue
         if isinstance(command, click.Group):
             yield from _below(command, (*words, name))
         else:

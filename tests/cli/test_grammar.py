@@ -1,18 +1,17 @@
-"""All commands have one grammar, and the spellings of earlier releases still work."""
+"""All commands have one grammar."""
 
 from __future__ import annotations
 
-import json
 import re
 from pathlib import Path
 
 import click
 import pytest
 
-from cli.input.former_spellings import Spelling
-from cli.main import COMMANDS, TASKS, cli
+from cli.input.other_spellings import Spelling
+from cli.main import COMMANDS, TASKS
 from docs.generators.commands import reference
-from tests.cli.commands import ALL, FORMER_NAMES
+from tests.cli.commands import ALL
 
 ROOT = Path(__file__).parents[2]
 LISTED = {each.name: each for each in ALL if not each.definition.hidden}
@@ -92,42 +91,20 @@ def test_the_overview_has_each_command_under_one_task(quorate):
     assert re.search(r"\nSecurity:\n  user .*\n  acl ", quorate("--help").out)
 
 
-def test_a_former_name_is_the_same_command_and_is_not_listed():
-    manual = "".join(page.read_text() for page in (ROOT / "README.md", *ROOT.glob("docs/**/*.md")))
-    for noun, names in FORMER_NAMES.items():
-        group = cli.get_command(click.Context(cli), noun)
-        for former, now in names.items():
-            old, new = group.commands[former], group.commands[now]
-            assert (old.hidden, old.callback, old.params) == (True, new.callback, new.params)
-            assert not re.search(rf"quorate {noun} {former}\b", manual)
-
-
-def test_a_former_option_gives_its_value_to_the_present_one():
+def test_another_spelling_gives_its_value_to_the_listed_option():
     page, seen = reference(), 0
     for command in ALL:
         params = command.definition.params
-        for former in (each for each in params if isinstance(each, Spelling)):
-            (now,) = [x for x in params if x.name == former.name and x is not former]
-            assert (former.is_flag, former.multiple) == (now.is_flag, now.multiple)
-            assert not any(f"  {flag} " in page for flag in former.opts)
+        for other in (each for each in params if isinstance(each, Spelling)):
+            (now,) = [x for x in params if x.name == other.name and x is not other]
+            assert (other.is_flag, other.multiple) == (now.is_flag, now.multiple)
+            assert not any(f"  {flag} " in page for flag in other.opts)
             seen += 1
     assert seen
 
 
-def test_former_spellings_do_the_same(quorate, tmp_path):
-    for flag in ("--data", "--data-dir"):
-        data = str(tmp_path / flag)
-        words = flag, data, "--node-id=1", "--cluster-id=c", f"--voter=1@127.0.0.1:1:{'ab' * 16}"
-        assert quorate("storage", "format", *words).code == 0
-        for verb in ("show", "describe"):
-            assert json.loads(quorate("storage", verb, data, "-o", "json").out)["node_id"] == 1
-    assert "Missing option '--data-dir'" in quorate("meta", "snapshot", "restore", __file__).err
-    missing = str(tmp_path / "missing")
-    assert "does not exist" in quorate("meta", "recover", "--directory", missing).err
-
-
-@pytest.mark.parametrize("flag", ["--unsafe-no-authentication", "--unsafe-no-login", "--read-only"])
-def test_both_spellings_allow_serving_without_authentication(flag):
+@pytest.mark.parametrize("flag", ["--unsafe-no-authentication", "--read-only"])
+def test_only_its_flag_allows_serving_without_authentication(flag):
     console = LISTED["console"].definition
     with console.make_context("console", [flag]) as context:
         assert context.params["unsafe_no_authentication"] == ("unsafe" in flag)

@@ -10,7 +10,8 @@ from types import SimpleNamespace
 import pytest
 
 from metadata.input.partition_names import some_of
-from partitions.client import Client, configs, pending_operations
+from partitions import wire
+from partitions.client import pending_operations
 from partitions.health_causes import HealthCause, HealthWarning, of_partitions, told
 from partitions.ops.warnings import of_grown_cluster
 from partitions.testing import SimCluster
@@ -180,15 +181,9 @@ def test_hidden_topics_count_without_their_names(quorate, simulated):
         for output in ("table", "json"):
             result = quorate(*words.split(), "-o", output)
             said += result.out + result.err
-    for node, address in enumerate(simulated.bootstrap[:2], 1):
-        kind, keys = configs.ConfigOwnerType.BROKER, ["health.warnings"]
-        said += repr(
-            simulated.run(
-                configs.describe(
-                    Client(simulated.network(), [address]), kind, [str(node)], keys, address
-                )
-            )
-        )
+    for address in simulated.bootstrap[:2]:
+        request = wire.describe_health.DescribeHealthRequest()
+        said += repr(simulated.run(client.request(address, request)))
     assert "it has no majority" in said and "two replicas" in said
     assert "payroll" not in said and "salaries" not in said
 

@@ -247,18 +247,8 @@ def test_a_vote_that_the_majority_needs_is_not_taken_now_or_later(scene):
     scene.ask("cluster voters remove 3")
 
 
-@pytest.mark.parametrize("is_cause_sent", [True, False])
-def test_a_command_gives_up_when_no_majority_is_left_to_copy(scene, monkeypatch, is_cause_sent):
-    async def as_forwarded_by_0_4_0(client, listed=pending_operations.listed):
-        rows = await listed(client)
-        for row in rows:
-            row.cause = ""
-        return rows
-
-    if is_cause_sent:
-        monkeypatch.setattr(moves, "NO_MAJORITY", moves.NO_MAJORITY._replace(text="reworded"))
-    else:
-        monkeypatch.setattr(pending_operations, "listed", as_forwarded_by_0_4_0)
+def test_a_command_gives_up_when_no_majority_is_left_to_copy(scene, monkeypatch):
+    monkeypatch.setattr(moves, "NO_MAJORITY", moves.NO_MAJORITY._replace(text="reworded"))
     scene.create("single", "4")
     scene.replace_disk(4)
     assert "nothing to copy for single-0: " in scene.ask("broker re-replicate 4", 1).err
@@ -332,12 +322,3 @@ def test_pending_operations_reach_the_controller_past_brokers_that_cannot_forwar
     client = Client(scene.cluster.network(), [addresses[5]])
     scene.cluster.run(pending_operations.request(client, "decommission", 4))
     assert [each.broker_id for each in scene.cluster.run(pending_operations.listed(client))] == [4]
-
-
-def test_the_commands_keep_their_names_of_0_4_0(scene):
-    scene.damage(3)
-    scene.ask("broker refill 3")
-    scene.ask("broker decommission 4")
-    assert json.loads(scene.ask("cluster wishes list -o json").out) == scene.listed() != []
-    scene.ask("cluster wishes cancel 4")
-    assert scene.listed() == []

@@ -252,7 +252,7 @@ def test_a_queue_is_created_and_counted(
     quorate: Runner, quiet: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     broker = Broker(monkeypatch)
-    assert "no such queue: jobs" in quorate("queue", "stats", "jobs").err
+    assert "no such queue: jobs" in quorate("queue", "list", "jobs").err
     assert "topic t already exists" in quorate("queue", "create", "t").err
     assert "not a queue" in quorate("queue", "work", "t", "--", "true").err
     assert "created" in quorate("queue", "create", "jobs").out
@@ -261,7 +261,7 @@ def test_a_queue_is_created_and_counted(
     broker.write(TopicPartition("dlq.t", 0), [1, 1])
     none = {"backoff": 0, "delayed": 0, "overdue": 0, "expired": 0, "full": False, "limits": []}
     none |= {"dead_letter_problem": None}
-    rows = json.loads(quorate("queue", "stats", "-o", "json").out)
+    rows = json.loads(quorate("queue", "list", "-o", "json").out)
     assert [(row.pop("topic"), row.pop("group")) for row in rows] == [("jobs", "jobs"), ("t", "t")]
     assert rows == [
         {"queue": "jobs", "open": 0, "locked": 0, "done": 0, "dead": 0, "workers": 0} | none,

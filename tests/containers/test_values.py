@@ -132,7 +132,7 @@ def test_the_registry_is_as_protected_as_the_brokers_and_none_of_their_pods():
     assert "quorate-registry" not in template()
     found = template("registry: {enabled: true}", "--show-only=templates/registry.yaml")
     assert set(re.findall("app.kubernetes.io/name: (.*)", found)) == {"quorate-registry"}
-    assert "--unsafe-no-tls" in found and "--unsafe-no-login" in found
+    assert "--unsafe-no-tls" in found and "--unsafe-no-authentication" in found
     secure = "logins: {enabled: true}, tls: {enabled: true, issuerRef: {name: ca}}"
     found = template(f"{{registry: {{enabled: true}}, networkPolicy: {{enabled: true}}, {secure}}}")
     assert "--unsafe" not in found and "--tls-cert=/etc/quorate/tls/tls-combined.pem" in found

@@ -127,7 +127,7 @@ def move(site: Site) -> None:
     desk.run("touch done")
     assert consumer.wait() == 0, consumer.output
     assert sorted(lines(desk, "seen")) == sorted([*written, FIRST]), "records were seen twice"
-    setting = desk.run("quorate config get --topic orders retention.ms")
+    setting = desk.run("quorate config describe --topic orders retention.ms")
     assert "-1" in setting.split(), f"the topic's setting was not copied: {setting}"
 
 

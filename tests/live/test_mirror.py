@@ -142,4 +142,4 @@ def test_a_half_done_mirror_of_a_release_is_continued_and_spares_what_is_promote
         ask(old, "topic alter clicks --config retention.ms=9000000000")
         assert "topic orders is promoted" in ask(new, promote).err
         assert principals() == {"shop", "late"}
-        assert "9000000000" in ask(new, "config get --topic clicks retention.ms").out
+        assert "9000000000" in ask(new, "config describe --topic clicks retention.ms").out

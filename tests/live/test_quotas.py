@@ -107,7 +107,7 @@ def test_quotas_are_set_listed_and_removed(
         ("producer_byte_rate", 10 * 2**20, ""),
         ("request_percentage", 50.0, ""),
     ]
-    shared_quorate.succeeds("quota", "remove", *owner, "producer_byte_rate")
+    shared_quorate.succeeds("quota", "delete", *owner, "producer_byte_rate")
     table = shared_quorate.succeeds("quota", "list", "--user", "alice")
     assert "50%" in table and "producer" not in table
     refused = shared_quorate("quota", "set", "--ip", "10.0.0.1", "producer_byte_rate=1MB/s")

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, OFFSET_INVALID, Producer, TopicPartition
 
-from metadata.cluster.feature_levels import LEVEL_MAX, TIMELINES, directory_version
+from metadata.cluster.feature_levels import LEVEL_MAX, directory_version
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import read_properties
 from tests.isolation import python_path
@@ -23,11 +23,11 @@ pytestmark = pytest.mark.live
 
 BROKERS = (1, 2, 3)
 PARTITIONS = 6
-BEFORE_TIMELINES = [each for each in RELEASES if each.level < TIMELINES][-1]
-"""The last release whose upgrade changes what running brokers write to their write-ahead logs."""
+OLDEST = next(each for each in RELEASES if each.version == "0.10.0")
+"""Rolling upgrades begin at this release."""
 
 
-@pytest.fixture(params=sorted({BEFORE_TIMELINES, *RELEASES[-2:]}), ids=lambda each: each.commit)
+@pytest.fixture(params=sorted({OLDEST, RELEASES[-1]}), ids=lambda each: each.commit)
 def release(request: pytest.FixtureRequest) -> Release:
     return request.param
 

@@ -8,10 +8,9 @@ import sys
 import pytest
 
 import metadata
-from metadata import former_names
 
 
-@pytest.mark.parametrize("name", sorted({*metadata.__all__} - {*former_names.HOMES}))
+@pytest.mark.parametrize("name", metadata.__all__)
 def test_every_public_name_is_there(name: str) -> None:
     assert getattr(metadata, name).__name__
 

@@ -5,7 +5,7 @@ import pytest
 from tests.pages.blocks import Block
 from tests.pages.cluster import DESK, checkout, deploy, install
 from tests.pages.reader import block_of, follow, numbered, reading, wait_until_shown
-from tests.releases import BELOW_TOP_LEVEL, released_code
+from tests.releases import RELEASES, released_code
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 
@@ -20,7 +20,7 @@ def check_records(desk):
 
 
 def test_upgrade(site):
-    former = released_code(BELOW_TOP_LEVEL.commit, site.directory / "former")
+    former = released_code(RELEASES[-1].commit, site.directory / "former")
     new = checkout(site.directory / "new")
     desk, brokers = deploy(site, former)
     fill(desk)

@@ -13,7 +13,6 @@ from pathlib import Path
 import pytest
 
 import raftlog
-from raftlog import former_names
 from raftlog.errors import RaftError
 from tests.releases.interface import PUBLIC
 
@@ -21,7 +20,6 @@ ROOT = Path(__file__).resolve().parents[2]
 GUIDE = ROOT / "docs/embed/raftlog.md"
 
 
-@pytest.mark.filterwarnings("ignore:raftlog.* is deprecated")
 @pytest.mark.parametrize("name", [name for name in PUBLIC if name.startswith("raftlog")])
 def test_every_public_name_is_there_once_and_says_what_it_is(name: str) -> None:
     module = importlib.import_module(name)
@@ -43,7 +41,7 @@ def test_no_name_is_imported_into_raftlog_without_being_public() -> None:
         and node.module != "raftlog.lazy_exports"
         for alias in node.names
     }
-    assert imported == set(raftlog.__all__) - former_names.OF_ENGINE.keys()
+    assert imported == set(raftlog.__all__)
 
 
 def test_every_error_that_an_embedder_can_meet_is_public() -> None:

@@ -9,7 +9,6 @@ import tarfile
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from metadata.cluster.feature_levels import LEVEL_MAX
 from tests.archives import extract
 
 ROOT = Path(__file__).resolve().parent.parent.parent
@@ -38,8 +37,6 @@ RELEASES = (
     Release("0.11.0", "3227806d", 11),
     Release("0.12.0", "eb97fe19", 11),
 )
-BELOW_TOP_LEVEL = [each for each in RELEASES if each.level < LEVEL_MAX][-1]
-"""The last release after which `quorate cluster upgrade` has something to do."""
 
 
 def check_out(commit: str, directory: Path) -> Path:

@@ -16,8 +16,8 @@ keep the spelling: with `msgspec.field(name="former")`, or as a string where it 
 If a key has become the field of a class that is printed, add a line `fields CLASS: FIELD, ...`.
 If one was never stored, sent or printed, put a `?` before it in tests/releases/spellings.txt."""
 
-SENTENCES = ("it has no majority of its replicas", "before they were copied")
-"""0.4.0 looks for the first in a broker's answer, and for the second in a copy's stored state."""
+SENTENCES = ("before they were copied",)
+"""Earlier releases look for it in a copy's stored state."""
 
 
 def test_no_pinned_spelling_is_gone() -> None:

@@ -132,10 +132,10 @@ def test_a_profile_keeps_address_and_credentials(quorate, monkeypatch):
     quorate("profile", "use", "prod")
     assert decided()._replace(credential_files=found.credential_files) == found
     assert decided("--profile", "none").settings == {}
-    quorate("profile", "set", "prod", "-b", "b:1")
+    quorate("profile", "alter", "prod", "-b", "b:1")
     assert (str(decided()), decided().settings) == ("b:1 (profile prod)", found.settings)
     for output in ("table", "json"):
-        shown = quorate("profile", "show", "-o", output).out
+        shown = quorate("profile", "describe", "-o", output).out
         assert "sasl.password" in shown and "hunter2" not in shown
     assert [row["current"] for row in json.loads(quorate("profile", "list", "-o", "json").out)] == [
         True

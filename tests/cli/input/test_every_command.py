@@ -10,10 +10,10 @@ import pytest
 from cli.exits import ExitCode
 from cli.input.connection_options import DESTRUCTIVE
 from cli.input.encoding import takes_bytes
-from cli.input.former_spellings import Spelling
+from cli.input.other_spellings import Spelling
 from partitions.tools.errors import Unreachable
 from partitions.tools.librdkafka import clients
-from tests.cli.commands import ALL, FORMER_NAMES, OF_CLUSTERS, OF_REGISTRIES, OF_STORES, Command
+from tests.cli.commands import ALL, OF_CLUSTERS, OF_REGISTRIES, OF_STORES, Command
 
 TLS_HANDSHAKE = b"\x16"
 NEED_MORE = ("backup restore", "container apply", "mirror run")
@@ -44,8 +44,7 @@ def test_no_command_has_an_address_option_of_its_own():
     others = {each.name for each in ALL if each.has("--bootstrap") or each.has("--address")}
     others -= {each.name for each in (*OF_CLUSTERS, *OF_REGISTRIES, *OF_STORES)}
     assert others == {"meta serve", "meta snapshot restore", "profile create", "profile alter"}
-    former = {name for names in FORMER_NAMES.values() for name in names}
-    assert {each.definition.name for each in ALL} | former >= DESTRUCTIVE
+    assert {each.definition.name for each in ALL} >= DESTRUCTIVE
 
 
 @of_clusters

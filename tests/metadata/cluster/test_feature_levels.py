@@ -18,7 +18,6 @@ from metadata.cluster.decisions import (
     create_topic,
     raise_feature_level,
     reassign,
-    unconfirmed,
 )
 from metadata.cluster.errors import MetadataError, UnknownRecord
 from metadata.cluster.feature_levels import FORMER_FEATURES, LEVEL_MAX
@@ -82,14 +81,9 @@ def test_what_the_former_release_knows_is_accepted() -> None:
     alter(image, TOPIC, "cleanup.policy", "delete")
 
 
-def test_brokers_that_a_former_controller_has_registered_have_to_confirm() -> None:
-    image = former_cluster()
-    asked = unconfirmed(image, 2)
-    assert asked == {1: 1, 2: 2}
-    for confirmed in ({}, {1: 1}, {1: 1, 2: 7}):
-        with pytest.raises(MetadataError, match=r"level 2 is not supported .*: (1, )?2\."):
-            raise_feature_level(image, 2, confirmed)
-    assert raise_feature_level(image, 2, asked).records == (FeatureLevelSet(2),)
+def test_the_level_waits_for_brokers_that_registered_without_it() -> None:
+    with pytest.raises(MetadataError, match=r"level 2 is not supported .*: 1, 2\."):
+        raise_feature_level(former_cluster(), 2)
 
 
 def test_a_cluster_of_a_later_level_is_refused_with_a_sentence() -> None:

@@ -27,11 +27,7 @@ def test_a_cause_does_not_depend_on_its_text():
     assert received(encode_rows(ROWS + reworded)) == ROWS + reworded
 
 
-def test_a_controller_of_0_4_0_is_understood_without_causes():
-    assert received({"wishes": encode_rows(ROWS)["wishes"]}) == ROWS
-
-
-def test_a_row_has_the_keys_and_the_sentence_that_0_4_0_expects():
+def test_a_row_has_the_keys_and_the_sentence_that_other_releases_expect():
     assert encode_rows(ROWS)["wishes"][2] == {
         "kind": "refill",
         "broker_id": 5,

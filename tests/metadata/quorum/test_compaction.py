@@ -1,17 +1,17 @@
-"""What a voter's snapshot stands for: the former release has to find its way on from it."""
+"""What a voter's snapshot stands for."""
 
 from __future__ import annotations
 
 from metadata.cluster.image import decode_snapshot
 from metadata.quorum.replica import MetadataReplica
-from tests.metadata.quorum.voters import TEN, Net, Step, entries
+from tests.metadata.quorum.voters import TEN, Step, Voter, entries
 
 STEPS: list[Step] = [*TEN, None, None]
 """Two leaders came after the last record."""
 
 
 def test_a_snapshot_covers_the_entries_without_records_behind_the_image() -> None:
-    voter = Net().voter
+    voter = Voter()
     voter.commit(entries(STEPS))
     assert (voter.app.image.position.index, voter.app.applied) == (10, 12)
     voter.compact()

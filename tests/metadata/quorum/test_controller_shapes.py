@@ -16,13 +16,13 @@ from metadata.quorum.controller_operations import (
     CREATE_TOPICS,
     DELETE_TOPICS,
     HEARTBEAT,
-    REGISTER,
+    REGISTER_FEATURES,
 )
 from raftlog.engine import Outcome
 from tests.metadata.quorum.active import OTHER, Rig
 
 OPERATIONS = (
-    REGISTER,
+    REGISTER_FEATURES,
     HEARTBEAT,
     CREATE_TOPICS,
     DELETE_TOPICS,
@@ -39,9 +39,13 @@ def alteration(**fields: Any) -> Any:
 
 
 SHAPES = [
-    pytest.param(REGISTER, {"node": 1}, id="register a map"),
-    pytest.param(REGISTER, [1, b"x" * 16, b"y" * 16, 5, "h", 1, None], id="listeners a number"),
-    pytest.param(REGISTER, [1, b"x" * 16, b"y" * 16, [["A"]], "h", 1, None], id="short listener"),
+    pytest.param(REGISTER_FEATURES, {"node": 1}, id="register a map"),
+    pytest.param(
+        REGISTER_FEATURES, [1, b"x" * 16, b"y" * 16, 5, "h", 1, None, []], id="listeners a number"
+    ),
+    pytest.param(
+        REGISTER_FEATURES, [1, b"x" * 16, b"y" * 16, [["A"]], "h", 1, None, []], id="short listener"
+    ),
     pytest.param(HEARTBEAT, [[], 1, True], id="node a list"),
     pytest.param(HEARTBEAT, None, id="heartbeat null"),
     pytest.param(CREATE_TOPICS, {"validate_only": False}, id="no items"),

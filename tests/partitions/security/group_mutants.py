@@ -173,11 +173,6 @@ def only_the_brokers_own_source_counts(real, self, node, answer):
     real(self, node, answer._replace(value=self._own))
 
 
-@mutant(GroupSourceWatch, "_answered", "test_a_broker_of_an_earlier_release_reads_no_groups")
-def an_earlier_release_is_left_out(real, self, node, answer):
-    real(self, node, answer._replace(error=answer.error and "UNREACHABLE"))
-
-
 def install(name, patch):
     """Apply a mutant, and return the name of its test."""
     owner, attribute, function, test = MUTANTS[name]

@@ -72,13 +72,6 @@ def test_internal_state_is_not_among_a_topic_s_own_settings(cluster, client):
     assert {name: found["copy"][name].value for name in state} == state
 
 
-def test_commands_of_earlier_releases_recognize_their_copies(cluster, client):
-    client.network.client_id = "quorate-copy"
-    cluster.run(topics.create(client, "copy", 1, 1, {"import.source": "elsewhere"}))
-    found = cluster.run(configs.describe(client, TOPIC, ["copy"]))
-    assert found["copy"]["import.source"].config_source == ConfigSource.DYNAMIC_TOPIC
-
-
 def test_a_delay_in_an_ordinary_topic_that_is_named_like_a_delay_topic_is_a_warning(
     cluster, client
 ):

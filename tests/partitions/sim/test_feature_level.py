@@ -21,10 +21,9 @@ COMPACTED_US = 30_000_000
 
 @pytest.fixture
 def cluster(monkeypatch: pytest.MonkeyPatch) -> SimCluster:
-    """Created by a release of level 1, whose controllers did not record the brokers' features."""
+    """A cluster of level 1, whose brokers run this release."""
     with monkeypatch.context() as former:
         former.setattr(controller, "LEVEL_MAX", 1)
-        former.setattr(registering, "FEATURES", FORMER_FEATURES)
         created = SimCluster(
             1, settings={"log.cleanup.policy": "compact", "wal.reference.min.bytes": "1"}
         )
@@ -39,15 +38,25 @@ def refusal(cluster: SimCluster, client: SimClient, level: int, feature: str) ->
     return caught.value
 
 
-def test_the_level_rises_when_all_brokers_have_confirmed_it(cluster: SimCluster) -> None:
+def restart(cluster: SimCluster, node: int) -> None:
+    cluster.brokers[node].kill()
+    cluster.start()
+    cluster.run(cluster.all_alive())
+
+
+def test_the_level_rises_when_all_brokers_support_it(
+    cluster: SimCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
     client = cluster.client()
     with pytest.raises(ClientError, match="UNSUPPORTED_VERSION"):
         cluster.run(client.reassign(TOPIC, 0, [2, 3]))
-    cluster.brokers[3].kill()
+    with monkeypatch.context() as former:
+        former.setattr(registering, "FEATURES", FORMER_FEATURES)
+        restart(cluster, 3)
     missing = refusal(cluster, client, 2, LEVEL_FEATURE)
     assert missing.code is ErrorCode.UNSUPPORTED_VERSION
     assert "level 2 is not supported by these brokers, or they are down: 3." in str(missing)
-    cluster.start()
+    restart(cluster, 3)
     cluster.run(client.update_features(LEVEL_FEATURE, 2))
     cluster.run(client.reassign(TOPIC, 0, [2, 3]))
     cluster.run(settled(cluster, [2, 3]))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from partitions.health_causes import HealthCause
-from partitions.ops.group_sources import ANSWER_US, LOOK_US, OPERATION, of_sources
+from partitions.ops.group_sources import ANSWER_US, LOOK_US, of_sources
 from partitions.testing import SimCluster
 from tests.partitions.security import group_mutants
 
@@ -42,15 +42,8 @@ def test_brokers_that_disagree_are_named():
     cluster = cluster_with("groups", "roles", None)
     said = "the claim groups on broker 1; the claim roles on broker 2"
     assert warned(cluster) == {f"{said}; no groups on broker 3"}
-
-
-def test_a_broker_of_an_earlier_release_reads_no_groups():
-    cluster = cluster_with("groups", "groups", "groups")
-    assert warned(cluster) == set()
-    del cluster.brokers[3].broker.rpc._handlers[OPERATION]
-    assert warned(cluster) == {"the claim groups on brokers 1, 2; no groups on broker 3"}
     cluster.brokers[3].kill()
-    assert warned(cluster) == set()
+    assert warned(cluster) == {said}
 
 
 def test_listeners_may_differ_from_each_other():

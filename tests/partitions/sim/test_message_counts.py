@@ -8,13 +8,11 @@ from typing import Any
 
 import pytest
 
-from metadata.cluster.feature_levels import COALESCED_COMMITS, LEVEL_FEATURE
-from metadata.quorum import controller
 from partitions.records import Record, build_batch
 from partitions.testing import SimCluster
 from raftlog.codec import decode
 from raftlog.engine import Engine
-from raftlog.engine.network import frames, handshake
+from raftlog.engine.network import frames
 from raftlog.testing.network import PERFECT
 from raftlog.types import METADATA_GROUP, ReplicaId
 from tests.partitions.sim.test_transactions import batch
@@ -25,8 +23,7 @@ WORD = bytes(build_batch([Record(value=b"word")], base_timestamp=1))
 
 
 class Counted:
-    """A cluster whose messages are counted. It is one level below that of coalesced commits, and
-    like the releases of that level, its brokers do not say that they accept commit notices."""
+    """A cluster whose messages are counted."""
 
     def __init__(self, patch: pytest.MonkeyPatch) -> None:
         self._seen = Counter[str]()
@@ -42,17 +39,11 @@ class Counted:
             receive(engine, sender, frame)
 
         patch.setattr(Engine, "receive", counted)
-        patch.setattr(handshake, "COMMIT_NOTICES", 0)
         self.cluster = SimCluster(1)
         self.cluster.world.network.set_quality(PERFECT)
         self.client = self.cluster.client()
-        with patch.context() as former:
-            former.setattr(controller, "LEVEL_MAX", COALESCED_COMMITS - 1)
-            self.cluster.start()
-            self.cost(self.client.create_topic(TOPIC, PARTITIONS, 3))
-
-    def upgrade(self) -> None:
-        self.cost(self.client.update_features(LEVEL_FEATURE, COALESCED_COMMITS))
+        self.cluster.start()
+        self.cost(self.client.create_topic(TOPIC, PARTITIONS, 3))
 
     def cost(self, work: Coroutine[Any, Any, object]) -> dict[str, int]:
         """The messages of partitions and of transactions, until all groups sleep again."""
@@ -69,12 +60,10 @@ class Counted:
         return [each.high_watermark for each in self.cluster.replicas(TOPIC, 0).values()]
 
 
-def test_a_batch_takes_four_messages_from_its_level_on(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_batch_takes_four_messages(monkeypatch: pytest.MonkeyPatch) -> None:
     counted = Counted(monkeypatch)
     appends = {"AppendRequest": 2, "AppendReply": 2}
-    before = counted.cost(counted.client.produce(TOPIC, 0, WORD))
-    assert before == {**appends, "Heartbeat": 2, "HeartbeatReply": 2}
-    counted.upgrade()
+    counted.cost(counted.client.produce(TOPIC, 0, WORD))
     assert counted.cost(counted.client.produce(TOPIC, 0, WORD)) == appends
     assert counted.high_watermarks() == [2, 2, 2]
 
@@ -83,7 +72,6 @@ def test_a_transaction_over_three_partitions(monkeypatch: pytest.MonkeyPatch) ->
     """Three records of the coordinator, three batches and three markers; two other leaders ask
     whether they may write, and are asked for their markers."""
     counted = Counted(monkeypatch)
-    counted.upgrade()
     producer = counted.cluster.transactional_producer("x", 1)
     counted.cost(producer.start())
 

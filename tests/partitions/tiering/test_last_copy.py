@@ -13,8 +13,7 @@ import pytest
 from jepsen.mutants import MUTANTS
 from metadata.cluster.feature_levels import OBJECT_STORE_OWNER
 from metadata.quorum import controller
-from partitions.client import ClientError, configs, tiering, topics
-from partitions.client.configs import ConfigOwnerType
+from partitions.client import ClientError, TopicPartition, tiering, topics
 from partitions.storage.remote.folders import marker_key
 from partitions.storage.remote.manifest import RemoteManifest
 from partitions.testing.broker import CLUSTER_ID
@@ -81,8 +80,8 @@ def of_topics(objects: dict[str, bytes]) -> dict[str, bytes]:
 
 async def resume(rig: Rig, stop_id: str | None = None) -> None:
     stop = rig.cluster.brokers[1].broker.upkeep.tiering.tiers_of(rig.leader).stop
-    change = {TOPIC: {"0": stop_id or str(stop and stop["id"])}}
-    await configs.alter(rig.client, ConfigOwnerType.STORED, change, address_of(1))
+    stop_id = stop_id or str(stop and stop["id"])
+    await tiering.resume(rig.client, address_of(1), TopicPartition(TOPIC, 0), stop_id)
 
 
 def a_stale_copy_uploads_trims_and_turns_off_without_effect(rig: Rig) -> None:

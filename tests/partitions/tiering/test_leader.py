@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Coroutine
 from contextlib import nullcontext
 from dataclasses import replace
@@ -14,8 +13,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from jepsen.mutants import MUTANTS
-from partitions.client import configs
-from partitions.client.configs import ConfigOwnerType
+from partitions.client.tiering import states
 from partitions.object_stores.seam import ObjectStoreDenied
 from partitions.ops import tiering
 from partitions.ops.collector import TABLE
@@ -50,9 +48,7 @@ def test_segments_leave_all_disks_and_then_the_store_and_reports_show_it() -> No
 
         broker = rig.cluster.leader(TOPIC, 0)
         assert broker is not None
-        asked = ConfigOwnerType.TOPIC, [TOPIC], ["remote.log.state"], address_of(broker.node)
-        entry = (await configs.describe(rig.client, *asked))[TOPIC]["remote.log.state.0"]
-        state = json.loads(entry.value or "")
+        (state,) = (await states(rig.client, address_of(broker.node), [TOPIC])).values()
         assert (state["local_start"], state["remote_segments"], state["lag_bytes"]) == (5, 5, 0)
         sources = broker.broker.upkeep.tiering, broker.broker.manager.remote, [rig.leader.topic_id]
         page = parse(b"".join(pieces(TABLE, tiering.rows(*sources), openmetrics=False)).decode())

@@ -5,7 +5,6 @@ computes plans, and `files` reads them. `moving` submits a plan to the controlle
 the cluster carries it out, whether the command waits or not. `progress` computes what a wait
 prints. `leaders` moves only leaderships.
 
-`pending_operations` has the controller decommission, replace or re-replicate a whole broker, and
-`client_side` does the same for earlier releases. `lost_replicas` advises the operator when a
-partition's only replica is lost.
+`pending_operations` has the controller decommission, replace or re-replicate a whole broker.
+`lost_replicas` advises the operator when a partition's only replica is lost.
 """

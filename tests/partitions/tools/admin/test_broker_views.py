@@ -1,4 +1,4 @@
-"""Health reaches the commands by its own request, and in the way of earlier releases."""
+"""Health reaches the commands by its own request."""
 
 from __future__ import annotations
 
@@ -12,12 +12,7 @@ from tests.partitions.sim.test_imports import started
 pytestmark = pytest.mark.sim
 
 
-async def lacking(client, broker):
-    return None
-
-
-@pytest.mark.parametrize("is_typed", [True, False])
-def test_faults_and_warnings_arrive(monkeypatch, is_typed):
+def test_faults_and_warnings_arrive(monkeypatch):
     cluster, client = started()
     for each in cluster.running():
         configs = each.broker.services.for_admin.configs
@@ -25,10 +20,8 @@ def test_faults_and_warnings_arrive(monkeypatch, is_typed):
         monkeypatch.setattr(configs, "tiering_problem", lambda: "no bucket")
         with watching(expected="duty test"):
             each.broker.engine.boundary.contain("duty test", KeyError())
-    if not is_typed:
-        monkeypatch.setattr(broker_views, "_describe_health", lacking)
     view = cluster.run(broker_views.view_of(client, client.routes.bootstrap[0]))
-    assert view.warnings == (("a\nb",) if is_typed else ("a", "b"))
+    assert view.warnings == ("a\nb",)
     assert view.tiering_problem == "no bucket"
     (fault,) = view.faults
     assert "KeyError was contained in duty test" in fault

@@ -1,4 +1,4 @@
-"""Commands get the same from our own requests as from brokers of releases without them."""
+"""Commands ask for tiers and compaction with our own requests."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 from cli.exits import ExitCode
 from partitions import wire
 from partitions.api import VERSIONS
-from partitions.client import ANY, ClientError, TopicPartition, compaction, tiering
+from partitions.client import ANY, ClientError, TopicPartition, tiering
 from partitions.records import Record, build_batch
 from raftlog.testing.reactor import EPOCH_MS
 from tests.partitions.tools.admin.test_tiering import SETTINGS, TIERED, batch
@@ -18,19 +18,14 @@ from tests.waiting import run_until
 pytestmark = pytest.mark.parametrize("simulated", [SETTINGS], indirect=True, ids=[""])
 
 
-def as_earlier_release(cluster, monkeypatch):
-    """A new client, to which brokers list only Kafka's APIs."""
-    monkeypatch.setattr(VERSIONS, "_with_own", VERSIONS._keys)
-    return cluster.client()
-
-
 def test_a_broker_without_the_request_is_not_sent_it(simulated, monkeypatch):
-    client = as_earlier_release(simulated, monkeypatch)
+    monkeypatch.setattr(VERSIONS, "_with_own", VERSIONS._keys)
+    client = simulated.client()
     with pytest.raises(ClientError, match="lacks DescribeTiers: it is not quorate, or an earlier"):
         simulated.run(client.request(ANY, wire.describe_tiers.DescribeTiersRequest()))
 
 
-def test_both_ways_tell_the_same_about_tiers(simulated, monkeypatch):
+def test_the_object_store_and_the_leader_tell_the_same_about_tiers(simulated):
     client = simulated.client()
     simulated.run(client.create_topic("t", 1, 1, TIERED))
     for number in range(4):
@@ -47,16 +42,15 @@ def test_both_ways_tell_the_same_about_tiers(simulated, monkeypatch):
         state = (await tiering.states(client, (await client.brokers())[node], ["t"]))[place]
         with pytest.raises(ClientError, match="look again"):
             await tiering.resume(client, ANY, place, "id")
-        return stored, state | {"pending_seconds": 0}
+        return stored, state
 
     place = TopicPartition("t", 0)
     stored, state = simulated.run(told(client))
     assert [(each.topic, each.start, each.end) for each in stored] == [("t", 0, 3)]
     assert (state["remote_end"], state["open_transaction"], state["stop"]) == (3, None, None)
-    assert simulated.run(told(as_earlier_release(simulated, monkeypatch))) == (stored, state)
 
 
-def test_compaction_is_requested_and_watched_without_an_admin_port(quorate, simulated, monkeypatch):
+def test_compaction_is_requested_and_watched_without_an_admin_port(quorate, simulated):
     client = simulated.client()
     simulated.run(client.create_topic("t", 1, 1, {"cleanup.policy": "compact"}))
     for _ in range(3):
@@ -66,6 +60,3 @@ def test_compaction_is_requested_and_watched_without_an_admin_port(quorate, simu
     assert result.code == ExitCode.OK, result
     (row,) = json.loads(result.out)
     assert row["compacted"] and (row["dirty_ratio"], row["error"]) == (0, None)
-    (replica,) = simulated.replicas("t", 0).values()
-    later_ms = simulated.run(compaction.request(as_earlier_release(simulated, monkeypatch), "t"))
-    run_until(simulated, lambda: replica.config.compaction_requested_ms == later_ms)

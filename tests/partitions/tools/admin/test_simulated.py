@@ -59,7 +59,7 @@ def test_a_topic_lives_from_create_to_delete(ask, quorate, simulated):
     ask("topic delete other")
     ask("topic add-partitions orders --total 3")
     assert ask("topic list") == [{"name": "orders", "partitions": 3, "replication_factor": 3}]
-    assert ask("config get --topic orders retention.ms")[0]["value"] == "604800000"
+    assert ask("config describe --topic orders retention.ms")[0]["value"] == "604800000"
 
     batch = bytes(build_batch([Record(value=b"v")] * 5, base_timestamp=1))
     client = Client(simulated.network(), simulated.bootstrap)
@@ -217,15 +217,15 @@ def test_users_and_quotas(ask):
 
 @pytest.mark.parametrize("simulated", [ACLS], indirect=True)
 def test_acls(ask):
-    added = ask("acl add alice --consume sales. --transactional-id x --prefix")
+    added = ask("acl create alice --consume sales. --transactional-id x --prefix")
     assert [(row["resource"], row["pattern"]) for row in added] == [
         ("topic", "prefixed"),
         ("transactional-id", "prefixed"),
     ]
-    (other,) = ask("acl add everybody --operation describe-configs --cluster")
+    (other,) = ask("acl create everybody --operation describe-configs --cluster")
     assert (other["resource"], other["operation"]) == ("cluster", "describe-configs")
     assert ask("acl list --topic sales.eu") == added[:1]
-    assert ask("acl remove alice") == added
+    assert ask("acl delete alice") == added
     assert ask("acl list") == [other]
 
 

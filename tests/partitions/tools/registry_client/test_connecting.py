@@ -96,7 +96,7 @@ def test_a_profile_keeps_the_registry_and_hides_its_secrets(quorate, file):
         config = file(f"schema.registry.url={url}\nschema.registry.basic.auth.user.info=a:pw\n")
         assert quorate("profile", "create", "p", "-b", "k.example", *config).err == ""
         assert quorate("schema", "list", "--profile", "p").code == 0
-    shown = quorate("profile", "show", "p").out.partition("SETTING")[2]
+    shown = quorate("profile", "describe", "p").out.partition("SETTING")[2]
     assert "basic.auth.user.info" in shown and "pw" not in shown
 
 

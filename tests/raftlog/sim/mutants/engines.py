@@ -40,7 +40,6 @@ def covers_followers_that_are_behind(patch: MonkeyPatch) -> None:
 @mutant(
     {"committed entries never change"},
     circumstances={
-        "coalesce_after_us": 0,
         "faults": ("isolate_leader",),
         "fault_every_us": 400_000,
         "read_share": 0.0,

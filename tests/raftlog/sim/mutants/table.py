@@ -42,7 +42,6 @@ MANY_GROUPS: dict[str, Any] = {"groups": 4, "faults": ("isolate_leader",)}
 """Groups that fall asleep, and wake up to another leader."""
 
 COALESCED: dict[str, Any] = {
-    "coalesce_after_us": 0,
     "groups": 4,
     "faults": (),
     "fault_phase_us": 2_000_000,
