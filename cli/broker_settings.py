@@ -13,17 +13,6 @@ if TYPE_CHECKING:
     from metadata.settings.loading import BrokerSettings
 
 
-def may_stay_open(directory: str) -> bool:
-    """Return whether the broker of this data directory may run without a secret or TLS on its port
-    for other brokers. Only clusters from releases that had neither may do so.
-
-    The check is imported late, because `load_settings` seldom needs it.
-    """
-    from partitions.recover import open_peers
-
-    return open_peers.may_stay_open(directory)
-
-
 def load(
     config: Path | None,
     overrides: tuple[tuple[str, str], ...],
@@ -45,7 +34,6 @@ def load(
             dict(overrides) | ({} if workers is None else {"broker.workers": str(workers)}),
             file_name=str(config or "no file"),
             ignored_environment=COMMAND_LINE_VARIABLES,
-            may_stay_open=may_stay_open,
             host_name=getfqdn,
         )
     except Misconfigured as error:

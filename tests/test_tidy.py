@@ -11,8 +11,6 @@ from importlib.util import resolve_name
 from pathlib import Path
 from typing import NamedTuple
 
-import pytest
-
 from tests.releases import interface
 
 ROOT = Path(__file__).resolve().parent.parent

@@ -15,7 +15,7 @@ from cli.terminal.output import echo, emit_json, emit_record
 from metadata.quorum.groups import STORE_GROUP
 from partitions import recover
 from partitions.recover import ExaminedDirectory, Forced, LocalReplica, RecoveryReport
-from partitions.recover.open_peers import image_of
+from partitions.recover.metadata_log import image_of
 from partitions.recover.store import NO_COPY, copy_of_store
 from partitions.tools.errors import PreconditionFailed
 from raftlog.core.membership import voters_of

@@ -410,20 +410,8 @@ class RemoteStore(Store):
 
     async def _read(self, wanted: Range, max_age_ms: int | None) -> tuple[int, list[Any]]:
         revision, (rows, more, count) = await self._ask_read(wanted, max_age_ms)
-        while more and len(rows) != wanted.limit:
-            if wanted.sort_by or wanted.descending:
-                raise errors.TooLarge(
-                    "there are too many keys to sort: read them in key order, or use a limit"
-                )
-            # A member of an earlier release truncates large answers. Read the rest at the same
-            # revision, so that the result is consistent.
-            rest = wanted._replace(
-                key=rows[-1][0] + b"\0",
-                limit=max(0, wanted.limit - len(rows)),
-                revision=wanted.revision or revision,
-            )
-            _, (found, more, _) = await self._ask_read(rest, None)
-            rows += found
+        if more and len(rows) != wanted.limit:
+            raise errors.TooLarge("the member has left out some keys: upgrade it, or use a limit")
         return revision, [rows, more, count]
 
     async def _ask_read(self, wanted: Range, max_age_ms: int | None) -> tuple[int, Any]:

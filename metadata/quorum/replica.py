@@ -86,8 +86,8 @@ class MetadataReplica(MachineReplica[ImageDelta]):
     def save(self) -> Iterator[bytes]:
         """Yield an encoded snapshot of the metadata, in chunks.
 
-        The snapshot has the position of the last applied entry of the log, because a broker of the
-        previous release resumes from that position, whether it replicates the log or fetches it.
+        The snapshot has the position of the last applied entry of the log, also if that entry has
+        no records.
         """
         return snapshot_parts(self.image, self.log.position(self.applied))
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from metadata.input.certificates import conversion
@@ -27,18 +27,12 @@ DEAD_LETTER_PREFIX = f"{DEAD_LETTERS}.prefix"
 HEARTBEATS, SESSIONS = ".heartbeat.interval.ms", ".session.timeout.ms"
 
 
-def inconsistencies(
-    values: Mapping[str, ConfigValue], may_stay_open: Callable[[str], bool]
-) -> list[str]:
-    """Return a message for each rule that a broker's settings break together.
-
-    `may_stay_open(directory)` says whether that data directory may run with an unprotected peer
-    port.
-    """
+def inconsistencies(values: Mapping[str, ConfigValue]) -> list[str]:
+    """Return a message for each rule that a broker's settings break together."""
     return [
         *_addresses(values),
         *_http_security(values),
-        *_peer_security(values, may_stay_open),
+        *_peer_security(values),
         *_orders(values),
         *worker_problems(values),
     ]
@@ -162,25 +156,11 @@ def _etcd_beside_secret(values: Mapping[str, Any], tls: bool) -> Iterator[str]:
         )
 
 
-def protects_peers(values: Mapping[str, Any]) -> bool:
-    """Return whether brokers must authenticate to each other, with TLS or with `peer.secret`."""
-    return values["security.inter.broker.protocol"] == "SSL" or bool(values["peer.secret"])
-
-
-def leaves_peers_open(values: Mapping[str, Any]) -> bool:
-    """Return whether anybody on the network could join as a broker, although `unsafe.open.peers`
-    does not allow that."""
+def _peer_security(values: Mapping[str, Any]) -> Iterator[str]:
     host, _ = parse_address(values["peer.listener"])
-    return not (is_loopback(host) or protects_peers(values) or values["unsafe.open.peers"])
-
-
-def _peer_security(
-    values: Mapping[str, Any], may_stay_open: Callable[[str], bool]
-) -> Iterator[str]:
     if values["security.inter.broker.protocol"] == "SSL":
         yield from _certificates(values, "PEER", "SSL", verifies=True)
-    elif leaves_peers_open(values) and not may_stay_open(values["log.dirs"]):
-        host, _ = parse_address(values["peer.listener"])
+    elif not (is_loopback(host) or values["peer.secret"] or values["unsafe.open.peers"]):
         yield (
             f"peer.listener: whoever reaches {host or 'this port'} could join as a broker. Set "
             "security.inter.broker.protocol=SSL or peer.secret on all brokers. "

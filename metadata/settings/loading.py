@@ -190,13 +190,11 @@ def load_settings(
     *,
     file_name: str = "the settings file",
     ignored_environment: tuple[str, ...] = (),
-    may_stay_open: Callable[[str], bool] = lambda directory: False,
     host_name: Callable[[], str] = lambda: "localhost",
 ) -> BrokerSettings:
     """The settings of `file_text`, overridden by `environment` (variables that start with
     QUORATE_, except `ignored_environment`), overridden by `flags` (by setting name).
 
-    `may_stay_open` tells whether a data directory may run without protection of its peer port.
     `host_name` is advertised for a listener without a host in Kafka's `server.properties`.
     Raises InvalidSettings with everything that is wrong.
     """
@@ -212,7 +210,7 @@ def load_settings(
     given = _resolve(below, problems) | above
     values = _parse(given, problems)
     if not problems:
-        problems += inconsistencies(values, may_stay_open)
+        problems += inconsistencies(values)
     if problems:
         raise InvalidSettings(tuple(problems))
     warnings += _fit_largest_request(values, given)

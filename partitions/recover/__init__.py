@@ -28,8 +28,7 @@ The modules, in the order in which to read them:
 - `store` has what differs for the key-value store, which `quorate meta recover` also finds in the
   directory of a member.
 - `restoring` prepares each directory of a cluster that is restored from volume snapshots.
-- `open_peers` is no recovery. It uses the inspection to decide whether an old cluster may start
-  with an unprotected peer port.
+- `metadata_log` reads the cluster's metadata from a directory.
 """
 
 from __future__ import annotations
@@ -71,7 +70,7 @@ __all__ = [
     "plan_salvages",
 ]
 
-if not TYPE_CHECKING:  # A starting broker only needs `open_peers`.
+if not TYPE_CHECKING:
     __getattr__ = from_modules(
         __name__,
         "audit comparing copies following forcing object_store report salvage",

@@ -144,7 +144,7 @@ def test_admin_commands_start_without_the_brokers_tables_and_codecs(subject: str
 
 def test_a_broker_starts_without_the_store_and_the_forced_recoveries() -> None:
     script = (
-        "import sys, partitions.server.host.process, partitions.recover.open_peers;"
+        "import sys, partitions.server.host.process;"
         "heavy = {'metadata.store.state.machine', 'partitions.recover.forcing'};"
         "print(*sorted(heavy & set(sys.modules)))"
     )

@@ -74,7 +74,7 @@ class ReconcilerPlan:
             partition for partition, each in moves.partitions.items() if moves.lacks(node, each)
         ]
         if node not in self._situation.reports:
-            problem = Problem(f"broker {node} does not respond, or runs an earlier release")
+            problem = Problem(f"broker {node} does not respond")
             return OperationProgress(len(left), problem=problem)
         return self._of_partitions(left)
 

@@ -21,7 +21,6 @@ from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.records import AdvertisedListener
 from metadata.settings import BrokerSettings
 from metadata.settings.addresses import Endpoint
-from metadata.settings.consistency import leaves_peers_open, protects_peers
 from metadata.settings.definition import INT32
 from metadata.settings.topics import BATCH_BYTES_MAX
 from partitions.broker.broker import Broker, BrokerHost
@@ -194,7 +193,6 @@ class _Process:
         sync = not settings.switch("unsafe.no.fsync")
         compactor = CompactionProcesses(reactor, str(self._fs.root), sync=sync)
         broker = self._make_broker(self._addresses(sockets), reactor, mesh, compactor)
-        _note_peer_protection(settings, self._fs)
         limits, request_budget = self._request_limits()
         broker.memory_wait_us = request_budget.longest_wait_us
         descriptors, boundary = self._descriptors, broker.engine.boundary
@@ -358,22 +356,6 @@ class _Process:
             log_writer.flush()
         finally:
             os._exit(EXIT_BROKEN)
-
-
-def _note_peer_protection(settings: BrokerSettings, fs: OsFileSystem) -> None:
-    if leaves_peers_open(settings.values):
-        log.warning(
-            "whoever reaches the peer port can join as a broker",
-            advice="set security.inter.broker.protocol=SSL or peer.secret on all brokers; "
-            "`quorate cluster upgrade` needs one of them, or unsafe.open.peers=true",
-        )
-    elif protects_peers(settings.values):
-        from partitions.recover.open_peers import remember_protection
-
-        try:
-            remember_protection(fs)
-        except OSError as error:  # A broker with a full disk must start.
-            log.warning("cannot record that the peer port is protected", error=str(error))
 
 
 def _say_recovered(properties: Properties) -> None:

@@ -58,7 +58,7 @@ class DelayedRecord(NamedTuple):
     """A record in a delay topic. Records sort by their due time."""
 
     due_ms: int
-    room: str
+    delay_topic: str
     """The delay topic that holds the record. The field keeps its old name, because scripts may read
     it in JSON output."""
     partition: int
@@ -92,7 +92,7 @@ class DelayStateRow(DelayTotals):
     """Counts the waiting, overdue and refused records in one partition of a delay topic, and lists
     the latest records that its target topic has refused."""
 
-    room: str
+    delay_topic: str
     partition: int
     latest_refused: list[RefusalRow]
 
@@ -296,7 +296,7 @@ async def states(client: Client, delay_topic: DelayTopic) -> list[DelayStateRow]
     asked = {n: delays.describe(client, delay_topic.name, n) for n in range(delay_topic.partitions)}
     return [
         {
-            "room": delay_topic.name,
+            "delay_topic": delay_topic.name,
             "partition": number,
             "waiting": said.waiting,
             "overdue": said.overdue,

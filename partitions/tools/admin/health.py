@@ -13,7 +13,7 @@ from partitions.client import ClientError, FailureStage
 from partitions.client.cluster import QUORUM_TOPIC, STORE_TOPIC
 from partitions.client.errors import WHY_CLOSED_AT_ONCE
 from partitions.tools.admin import store
-from partitions.tools.admin.broker_views import TELLS_LAG, TELLS_OUTAGES, BrokerView, Found
+from partitions.tools.admin.broker_views import BrokerView, Found
 from partitions.tools.admin.connecting import told
 from partitions.tools.admin.store import StoreStatus
 from raftlog.addresses import Address
@@ -25,8 +25,7 @@ UNKNOWN = "unknown"
 """The cluster's health is reported with this word when every broker denies the user's requests, so
 that nothing can be checked."""
 QUORUMS = {QUORUM_TOPIC: "the metadata quorum", STORE_TOPIC: "the store"}
-DENIED, UNSUPPORTED = "denied", "unsupported"
-"""Why a check is skipped: the user lacks a permission, or a broker's release is too old."""
+DENIED = "denied"
 OUT_OF_SERVICE = (
     "damaged or out of reach (its log says which, and the cure), or lost with a former directory"
 )
@@ -49,8 +48,7 @@ class BrokerStatus(TypedDict):
 
 
 class Unchecked(TypedDict):
-    """A part of the cluster's health that could not be examined. `cause` says whether the user
-    lacks a permission (DENIED) or a broker's release is too old (UNSUPPORTED)."""
+    """A part of the cluster's health that could not be examined."""
 
     cause: str
     text: str
@@ -135,7 +133,7 @@ def summarize(found: Found) -> ClusterStatus:
     lagging = {f"{t}-{n}" for t, n, nodes in lags if nodes and t not in QUORUMS}
     down = {row["id"] for row in rows if row["reason"]}
     missed = {f"{t}-{n}" for t, n, nodes in lags if down.intersection(nodes) and t not in QUORUMS}
-    unchecked = _unchecked(main, views)
+    unchecked = _unchecked(main)
     reasons = [
         *_quorum_lost(main, views, rows, voters),
         *dict.fromkeys(lacking),
@@ -281,25 +279,16 @@ def _groups(groups: list[tuple[str, int]]) -> str:
     return " and ".join([*partitions, *quorums])
 
 
-def _unchecked(main: BrokerView, views: Mapping[int, BrokerView]) -> list[Unchecked]:
+def _unchecked(main: BrokerView) -> list[Unchecked]:
     """List the parts of the cluster's health that could not be examined, because the user lacks a
-    permission or a broker's release is too old. They are only warnings, and do not make the cluster
-    count as unhealthy."""
+    permission. They are only warnings, and do not make the cluster count as unhealthy."""
     if main.is_denied:
         text = (
             "the controller, the store, disks and the lag of replicas were not checked: this user "
             "lacks DESCRIBE on the cluster"
         )
         return [{"cause": DENIED, "text": text}]
-    found: list[Unchecked] = []
-    for level, what in (
-        (TELLS_LAG, "the lag of replicas"),
-        (TELLS_OUTAGES, "the free space for writes"),
-    ):
-        if older := [n for n, v in views.items() if v.levels and v.levels.highest < level]:
-            text = f"{what} was not checked where brokers {store.listed(older)} lead"
-            found.append({"cause": UNSUPPORTED, "text": f"{text}: they run an earlier release"})
-    return found
+    return []
 
 
 def _crowded_racks(main: BrokerView, voters: tuple[int, ...], partitions: Partitions) -> list[str]:

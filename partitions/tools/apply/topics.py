@@ -176,7 +176,7 @@ class TopicComparison:
 
         if not topic.target:
             return ApplyStep(topic.location, rows, create_and_warn)
-        rows[0] = Difference("room", name, "create", "target", None, topic.target)
+        rows[0] = Difference("delay_topic", name, "create", "target", None, topic.target)
         return ApplyStep(
             topic.location, rows, partial(self._create_delay_topic, topic, count, config)
         )

@@ -14,8 +14,7 @@ longer) hold, and tells whether length and digest agree; on a mismatch the leade
 heartbeat marked `fresh`. With many groups, that one has the whole list, so that no group has to
 restart its timer.
 
-A heartbeat may end with the commit indexes of covered groups (`commits`). Earlier releases refuse
-such a frame, and read all others.
+A heartbeat may end with the commit indexes of covered groups (`commits`).
 """
 
 from __future__ import annotations

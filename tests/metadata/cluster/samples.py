@@ -9,6 +9,8 @@ from metadata.cluster.feature_levels import LEVEL_FEATURE
 from metadata.cluster.image import EMPTY_IMAGE, MetadataImage, apply_records
 from raftlog.types import LogPosition, ReplicaId
 
+FORMER_FEATURES = (r.FeatureRange(LEVEL_FEATURE, 1, 1),)
+"""What a broker of feature level 1 has registered with."""
 CLUSTER = "test-cluster"
 FEATURES = (r.FeatureRange(LEVEL_FEATURE, 1, 3),)
 

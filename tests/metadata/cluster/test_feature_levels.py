@@ -20,7 +20,7 @@ from metadata.cluster.decisions import (
     reassign,
 )
 from metadata.cluster.errors import MetadataError, UnknownRecord
-from metadata.cluster.feature_levels import FORMER_FEATURES, LEVEL_MAX
+from metadata.cluster.feature_levels import LEVEL_MAX
 from metadata.cluster.image import EMPTY_IMAGE, MetadataImage
 from metadata.cluster.machine import MetadataStateMachine
 from metadata.cluster.records import (
@@ -31,7 +31,7 @@ from metadata.cluster.records import (
     FeatureLevelSet,
 )
 from raftlog.types import LogPosition
-from tests.metadata.cluster.samples import after, registered
+from tests.metadata.cluster.samples import FORMER_FEATURES, after, registered
 
 TOPIC = ConfigResource(ConfigResourceType.TOPIC, "t")
 BROKERS = ConfigResource(ConfigResourceType.BROKER, "")

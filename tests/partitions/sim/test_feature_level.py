@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.cluster.feature_levels import FORMER_FEATURES, LARGE_DATA, LEVEL_FEATURE
+from metadata.cluster.feature_levels import LARGE_DATA, LEVEL_FEATURE
 from metadata.quorum import client as registering
 from metadata.quorum import controller
 from partitions.client import ClientError
 from partitions.errors import ErrorCode
 from partitions.testing import SimCluster
 from partitions.testing.client import SimClient
+from tests.metadata.cluster.samples import FORMER_FEATURES
 from tests.partitions.sim.reassignment_kit import settled
 from tests.partitions.sim.test_compaction import write
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.cluster.feature_levels import FORMER_FEATURES
 from metadata.quorum import client as registering
 from metadata.quorum import controller
 from metadata.quorum.controller_operations import REMOVE_BROKER
@@ -12,6 +11,7 @@ from partitions.api import ControllerReply
 from partitions.errors import ErrorCode
 from partitions.testing import SimCluster
 from raftlog.types import METADATA_GROUP, Configuration
+from tests.metadata.cluster.samples import FORMER_FEATURES
 from tests.partitions.kit import batch_of
 from tests.soak import first
 

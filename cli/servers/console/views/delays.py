@@ -52,7 +52,9 @@ async def delayed(visit: Visit, topic: str) -> Data:
             ("delays", delay_topic), partial(delays.states, visit.client, delay_topic)
         )
         totals.append(delays.totals(rows))
-        delay_topics.append({"room": delay_topic.name, "target": delay_topic.target, **totals[-1]})
+        delay_topics.append(
+            {"delay_topic": delay_topic.name, "target": delay_topic.target, **totals[-1]}
+        )
         keeping += [(delay_topic.name, row["partition"]) for row in rows if row["refused"]]
     records, may_read = await visit.shared(("waiting", *found), partial(_next, visit, found))
     refused = await visit.shared(("refused", *keeping), partial(_kept, visit, keeping, may_read))
@@ -91,7 +93,7 @@ async def _kept(visit: Visit, partitions: list[tuple[str, int]], may_read: bool)
 
 async def _row(visit: Visit, record: delays.DelayedRecord) -> Data:
     return {
-        "room": record.room,
+        "delay_topic": record.delay_topic,
         "partition": record.partition,
         "offset": record.offset,
         "due_ms": record.due_ms,
@@ -106,7 +108,7 @@ async def _shown(visit: Visit, record: delays.DelayedRecord, field: str) -> Data
         return None
     header = dict(record.headers).get(HEADERS[field].encode())
     whole = RecordField(data, len(data))
-    shown = await decoding.decode(visit, record.room, field, whole, "auto", header)
+    shown = await decoding.decode(visit, record.delay_topic, field, whole, "auto", header)
     integer = decoding.integer(whole) if shown.kind == "hex" else None
     return shown.within(SHOWN_BYTES)._asdict() | {"integer": integer}
 
@@ -176,7 +178,7 @@ async def drop(visit: Visit, topic: str) -> Done:
 
 async def _named_record(visit: Visit) -> tuple[str, int, int]:
     """Return the delay topic, the partition and the offset in the form."""
-    delay_topic, offset = visit.text("room"), visit.number("offset", -1)
+    delay_topic, offset = visit.text("delay_topic"), visit.number("offset", -1)
     partition = visit.number("partition", -1, high=len(await partitions_of(visit, delay_topic)) - 1)
     if min(partition, offset) < 0:
         raise ViewRefused("Give the partition and the offset of the record.", 400)

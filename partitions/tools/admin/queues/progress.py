@@ -94,8 +94,8 @@ async def backlogs(
     """Ask each partition's leader how many offsets the share group has not finished, and how many
     were deleted before the group had finished them.
 
-    Brokers of earlier releases cannot report that. The numbers are then estimated from the offsets
-    in `partitions`, which only show what was deleted since a member of the group last fetched.
+    Apache Kafka cannot report that. The numbers are then estimated from the offsets in
+    `partitions`, which only show what was deleted since a member of the group last fetched.
     """
 
     async def ask(partition: TopicPartition) -> Backlog:
@@ -103,7 +103,7 @@ async def backlogs(
             group_id=group, topic=partition.topic, partition=partition.partition
         )
         said = await unless_lacking(client.request(LeaderDestination(*partition), request))
-        if said is None:  # The leader or the share coordinator runs too old a release.
+        if said is None:
             return Backlog(partitions[partition].lag, partitions[partition].passed)
         return Backlog(
             said.open_offsets, said.deleted_offsets, said.limit, said.dead_letter_problem

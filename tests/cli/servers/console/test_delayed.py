@@ -31,7 +31,7 @@ async def test_waiting_records_are_counted_listed_and_cancelled(quiet):
         assert [(row["queue"], row["delayed"]) for row in rows] == [("b", 2), ("a", 0)]
         for path in ("/queues?sort=-queue", "/queues/b?sort=reason"):
             assert "Overdue" in (await tab.get(path)).text
-        form = {"room": "later", "partition": "0"}
+        form = {"delay_topic": "later", "partition": "0"}
         path = "/topics/b/delayed/cancel"
         await refused(tab, path, **form, offset="1", confirm="0")
         assert "too late" in await refused(tab, path, **form, offset="7", confirm="7")

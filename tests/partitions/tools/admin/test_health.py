@@ -379,8 +379,7 @@ def test_a_copy_that_is_missing_makes_it_degraded_only() -> None:
     assert verdict(summarize(asked(behind, behind, behind))) == "degraded"
 
 
-@pytest.mark.parametrize("highest", [8, 9])
-def test_the_advice_to_raise_the_level_minds_earlier_brokers(monkeypatch, quorate, highest):
-    views = [replace(WELL, controller=1, levels=Levels(8, each)) for each in (9, 9, highest)]
-    finds(monkeypatch, "broker_views.ask_brokers", asked(*views))
-    assert ("once all brokers are upgraded" in quorate("cluster", "status").out) is (highest == 8)
+def test_a_cluster_below_the_highest_level_is_told_to_raise_it(monkeypatch, quorate):
+    view = replace(WELL, controller=1, levels=Levels(10, 11))
+    finds(monkeypatch, "broker_views.ask_brokers", asked(view, view, view))
+    assert "10: `quorate cluster upgrade` raises it to 11" in quorate("cluster", "status").out

@@ -10,6 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from raftlog import __version__
 from raftlog.engine.network.handshake import (
     CONTROL,
     HELLO_BYTES_MAX,
@@ -69,6 +70,21 @@ def test_a_hello_of_a_release_that_does_not_tell_its_voters() -> None:
     fields = cbor2.loads(body()[len(MAGIC) :])
     del fields["voters"]
     assert decode_hello(MAGIC + cbor2.dumps(fields)) == HELLO
+
+
+def test_a_hello_names_its_release_and_one_of_0_12_0_passes_without():
+    fields = cbor2.loads(body()[len(MAGIC) :])
+    assert fields.pop("release") == __version__
+    theirs = decode_hello(MAGIC + cbor2.dumps(fields))
+    assert theirs == HELLO._replace(release="")
+    check_hello(HELLO._replace(replica=ReplicaId(4, b"e" * 16)), theirs, 3)
+
+
+@pytest.mark.parametrize("dialled", [3, None])
+def test_a_release_before_0_10_0_is_refused_with_both_ways_on(dialled):
+    mine = HELLO._replace(replica=ReplicaId(4, b"e" * 16))
+    with pytest.raises(PeerFault, match=r"node 3 runs quorate 0\.9\.0 .* stop all .* 0\.12\.0"):
+        check_hello(mine, decode_hello(body(features=0)), dialled)
 
 
 def test_voters_of_two_first_quorums_are_kept_apart() -> None:
