@@ -149,10 +149,6 @@ class Replica(Protocol):
         """The id of the partition's Raft group."""
 
     @property
-    def took_over_us(self) -> int | None:
-        """When this replica last succeeded another broker as the leader; None if it never has."""
-
-    @property
     def is_leader(self) -> bool:
         """Whether this replica is the confirmed leader: its term's first entry is committed, so it
         may serve clients."""

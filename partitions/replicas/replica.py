@@ -98,7 +98,6 @@ class PartitionReplica:
         "_failed",
         "_gaps",
         "_guard",
-        "_has_followed",
         "_insync",
         "_led",
         "_reactor",
@@ -113,7 +112,6 @@ class PartitionReplica:
         "leader_epoch",
         "log",
         "partition",
-        "took_over_us",
         "topic",
         "topic_id",
         "traffic",
@@ -141,9 +139,6 @@ class PartitionReplica:
         self.uploads = UploadPlanner(log)
         self.is_leader = False
         self.leader_epoch = -1
-        self.took_over_us: int | None = None
-        self._has_followed = False
-        """Whether this replica has known another leader since it last led."""
         self.high_watermark = max(log.log_start_offset, log.snapshot().position.offset)
         self.traffic = ReplicaTraffic()
         self.delay_partition: DelayHooks | None = None
@@ -856,14 +851,9 @@ class PartitionReplica:
         leads = state.role is Role.LEADER and state.confirmed
         if leads and not (self.is_leader and self.leader_epoch == state.term):
             self.is_leader, self.leader_epoch = True, state.term
-            if self._has_followed:
-                self.took_over_us = self._reactor.now_us()
-                self._has_followed = False
             self._abort_rewound_transactions()
             self._led(self)
         elif not leads:
-            if state.leader is not None and state.role is not Role.LEADER:
-                self._has_followed = True
             self._resign()
         self._watchers.wake()
 

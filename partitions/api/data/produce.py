@@ -32,7 +32,7 @@ from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import RecordChecks, RecordsRefused
 from partitions.api.data.services import DataServices
 from partitions.api.data.transactional_batches import TransactionalBatches
-from partitions.api.data.unknown_producers import may_refuse
+from partitions.api.data.unknown_producers import SAFE_RETRY_VERSION
 from partitions.api.framework.context import Answer, CloseConnection, RequestContext, guarded
 from partitions.api.framework.gather import Gather, write_due_us
 from partitions.api.framework.leader_watch import LeaderWatch
@@ -401,10 +401,10 @@ class _Produce(Gather[schema.ProduceResponse]):
         # Ask first, so that a batch which is refused below for another reason is not refused again.
         # With acks=0, the client would not hear of a refusal, and never retry.
         is_admitted = True
-        if header.base_sequence > 0 and self._acks != NONE:
+        may_refuse = self._acks != NONE and self._context.api_version >= SAFE_RETRY_VERSION
+        if header.base_sequence > 0 and may_refuse:
             now_us = self._services.reactor.now_us()
-            if may_refuse(self._context.api_version, replica.took_over_us, now_us):
-                is_admitted = self._services.unknown_producers.admits(replica.group, header, now_us)
+            is_admitted = self._services.unknown_producers.admits(replica.group, header, now_us)
         if after_refused is not None:  # also at sequence 0, to which the numbers wrap
             raise _follows_refused(after_refused, header)
         if self.transactional is not None and header.transactional:

@@ -15,7 +15,7 @@ Producers may be set to retry only once, so a broker refuses no batch twice for 
 that it has refused while its topic was missing. But only its own memory has the refusals: after a
 change of the leader, the batch is refused once more.
 
-Old clients are spared where a former leader is unlikely: see `may_refuse`.
+Old clients are never refused: see `SAFE_RETRY_VERSION`.
 """
 
 from __future__ import annotations
@@ -31,21 +31,8 @@ KEPT_US = 300_000_000
 """The least time for which a refusal is remembered, so that its retry is not refused again. Clients
 retry within seconds, or within their request timeout if an earlier batch is outstanding."""
 SAFE_RETRY_VERSION = 8
-"""No client with this version of Produce, or a later one, is known to be harmed by a retry."""
-AFTER_TAKEOVER_US = 60_000_000
-"""Earlier versions are only refused for this long after a change of the leader. It is twice the
-usual request timeout, after which no batch is outstanding at the former leader."""
-
-
-def may_refuse(version: int, took_over_us: int | None, now_us: int) -> bool:
-    """Return whether a Produce of this version may be refused by a leader that took over then.
-
-    KafkaJS, which sends at most version 7, loses and duplicates records if only some partitions of
-    a `send` fail. It risks that at any change of a leader, but must not in a quiet cluster.
-    """
-    if version >= SAFE_RETRY_VERSION:
-        return True
-    return took_over_us is not None and now_us - took_over_us < AFTER_TAKEOVER_US
+"""Earlier versions of Produce are never refused. KafkaJS, which sends at most version 7, loses and
+duplicates records if only some partitions of a `send` fail."""
 
 
 class _Batch(NamedTuple):

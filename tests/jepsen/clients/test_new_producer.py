@@ -8,11 +8,10 @@ import pytest
 
 from jepsen.clients.client import Unknown
 from jepsen.clients.new_producer import LINGER_S, NewProducers
-from partitions.testing import SimCluster
 from partitions.testing.consumer import SimConsumer
 from partitions.testing.network import address_of
 from tests.partitions.sim.reassignment_kit import TOPIC
-from tests.partitions.sim.stories import US, assert_catches, wait, with_partition, within
+from tests.partitions.sim.stories import US, assert_catches, wait, with_partition
 
 NODES = [1, 2, 3]
 
@@ -48,18 +47,6 @@ def send_while_the_leader_freezes():
 def test_a_new_producer_keeps_its_order_through_a_change_of_the_leader():
     send_while_the_leader_freezes()
     assert_catches("accept-any-first-sequence", "overtaken", send_while_the_leader_freezes)
-
-
-def test_only_a_successor_of_another_broker_has_taken_over():
-    cluster = SimCluster(1, whole_trace=False)
-    cluster.start()
-    cluster.run(cluster.all_alive())
-    cluster.run(cluster.client().create_topic(TOPIC, 1, 3))
-    assert within(cluster, 20, lambda: cluster.leader(TOPIC, 0))
-    assert {replica.took_over_us for replica in cluster.replicas(TOPIC, 0).values()} == {None}
-    cluster.leader(TOPIC, 0).kill()
-    assert within(cluster, 20, lambda: cluster.leader(TOPIC, 0))
-    assert cluster.replicas(TOPIC, 0)[cluster.leader(TOPIC, 0).node].took_over_us is not None
 
 
 def test_only_some_sends_get_a_new_producer():

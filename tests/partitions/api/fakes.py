@@ -136,7 +136,6 @@ class FakeReplica:
         self.partition = partition
         self.group = group
         self.is_leader = True
-        self.took_over_us = None
         self.leader_epoch = 5
         self.followed_epoch: int | None = None
         self.followers: dict[int, int] = {}

@@ -4,12 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.api.data.unknown_producers import (
-    AFTER_TAKEOVER_US,
-    KEPT_US,
-    REFUSALS_MAX,
-    UnknownProducers,
-)
+from partitions.api.data.unknown_producers import KEPT_US, REFUSALS_MAX, UnknownProducers
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import parse_header
 from tests.partitions.api.client import Client
@@ -90,15 +85,9 @@ def test_a_producer_that_cannot_hear_of_a_refusal_gets_none():
     assert partition.stored == [57]
 
 
-@pytest.mark.parametrize(
-    ("leads_for_us", "code"),
-    [(None, NONE), (AFTER_TAKEOVER_US - 1, AGAIN), (AFTER_TAKEOVER_US, NONE)],
-)
-def test_the_version_of_kafkajs_is_only_refused_after_a_change_of_the_leader(leads_for_us, code):
-    partition = Partition()
-    if leads_for_us is not None:
-        partition.replica.took_over_us = partition.client.services.reactor.now_us() - leads_for_us
-    assert partition.send(57, version=7) == [code]
+@pytest.mark.parametrize(("version", "code"), [(3, NONE), (7, NONE), (8, AGAIN)])
+def test_the_versions_of_kafkajs_are_never_refused(version, code):
+    assert Partition().send(57, version=version) == [code]
 
 
 def test_each_partition_refuses_once():
