@@ -21,9 +21,9 @@ from raftlog.errors import Misconfigured
 STEP_S: Final = 5
 """Connecting to the LDAP server, and each of its responses, may take this long."""
 _ACCEPTED: Final = 0
-_REFUSED: Final = frozenset({32, 48, 49, 53})
-"""Result codes that refuse a bind: no such user, a user without a password, a wrong password, and a
-locked user."""
+_REFUSED: Final = frozenset({19, 32, 48, 49, 53})
+"""Result codes that refuse a bind: a user who is locked after wrong passwords (389 Directory
+Server), no such user, a user without a password, a wrong password, and a disabled user."""
 _MORE: Final = 4
 """The result code sizeLimitExceeded: more entries match than were requested."""
 _ENTRY: Final = "searchResEntry"

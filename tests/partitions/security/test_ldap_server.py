@@ -2,7 +2,15 @@
 
 from __future__ import annotations
 
-from partitions.security.ldap_server import filter_for, is_spelled_so
+from unittest.mock import Mock
+
+import ldap3
+import pytest
+
+from partitions.security.ldap_server import LdapServer, filter_for, is_spelled_so
+from partitions.security.sasl.exchange import NotReady
+
+CONSTRAINT_VIOLATION, BUSY = 19, 51
 
 
 def test_names_cannot_change_the_filter() -> None:
@@ -21,3 +29,13 @@ def test_an_entry_has_one_spelling_where_the_server_ignores_accents() -> None:
             assert not is_spelled_so(template, other, attributes)
     assert is_spelled_so(template, "jose", {"uid": []}), "the broker may search but not read"
     assert not is_spelled_so(template, "josé", {"uid": []})
+
+
+def test_a_locked_account_is_refused_and_a_busy_server_is_an_outage(monkeypatch) -> None:
+    connection = Mock(result={"result": CONSTRAINT_VIOLATION, "description": "a text"})
+    monkeypatch.setattr(ldap3, "Connection", lambda *_, **__: connection)
+    server = LdapServer("ldap://127.0.0.1:1", None, start_tls=False)
+    assert not server.bind("uid=bob", b"secret")
+    connection.result["result"] = BUSY
+    with pytest.raises(NotReady):
+        server.bind("uid=bob", b"secret")
