@@ -155,7 +155,7 @@ class RemoteStore(Store):
         """The number of snapshots and large answers that are being read, which a move would end."""
         self._silence = Patience(SILENT_FACTOR_MAX)
         self._status_s = 0.0
-        """How long the last answered `status` took."""
+        """The quickest answer to `status` since the client last left a silent member."""
         self._has_retried = False
         """Whether a request has had to be repeated since the connection was last checked."""
         self._stall = MemberStall(self._send)
@@ -285,11 +285,13 @@ class RemoteStore(Store):
         limit_s = SILENT_S * self._silence.factor
         haste = self._haste() if len(self._addresses) > 1 else 1
         # If all answers are slow, the client would otherwise leave one member after the other.
+        # Only a move makes it more patient, so that it leaves a member that gets ever slower.
         patience_s = max(limit_s * haste, 2 * self._status_s)
         with trio.move_on_after(patience_s) as scope, suppress(StoreError):
             answer: RpcAnswer = await self.answer(call)
+            took_s, has_moved = trio.current_time() - asked_s, self._silence.factor > 1
+            self._status_s = took_s if has_moved else min(self._status_s, took_s)
             self._silence.succeeded()
-            self._status_s = trio.current_time() - asked_s
             return answer
         if scope.cancelled_caught:
             self._silence.failed(limit_s)

@@ -245,6 +245,35 @@ def test_a_snapshot_that_is_being_read_is_finished_first(scene):
     scene.play(main)
 
 
+async def congest(scene, members, delay_max_s):
+    """Make the round trip to these members 0.3 s longer in each second."""
+    for step in range(1, round(delay_max_s / 0.3)):
+        for member in members:
+            scene.delay(CLIENTS, member, 0.15 * step)
+        await trio.sleep(1)
+
+
+def test_a_lock_survives_a_member_that_gets_ever_slower(scene):
+    async def main():
+        client = await scene.client()
+        async with client.lock("job"):
+            scene.nursery.start_soon(congest, scene, [scene.first], 8)
+            await read_and_write(client, 40)
+        assert client.visits == scene.followers
+
+    scene.play(main)
+
+
+def test_a_client_gets_its_answers_while_all_members_get_slower(scene):
+    async def main():
+        client = await scene.client(timeout_s=30)
+        scene.nursery.start_soon(congest, scene, scene.store.members, 6)
+        await read_and_write(client, 90)
+        assert len(client.visits) <= 4
+
+    scene.play(main)
+
+
 # --- clients that stay
 
 
