@@ -8,7 +8,6 @@ instead, until one timeout has passed without progress.
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Sequence
-from math import inf
 from typing import Any, Final, TypeVar
 
 from partitions import wire
@@ -16,7 +15,13 @@ from partitions.client import Address, Client, ClientConnection, ClientError, Ne
 from partitions.copy.cluster.describing import BRIEF_RETRY_S
 from partitions.copy.copier import CopyCycle
 from partitions.copy.mirror.following import Mirror
-from partitions.copy.model import CopyFault, CopyFaultKind, CopyUnavailable
+from partitions.copy.model import (
+    ClusterDescription,
+    CopyFault,
+    CopyFaultKind,
+    CopyUnavailable,
+    SourcePartition,
+)
 from partitions.copy.phases import Phase
 
 T = TypeVar("T")
@@ -37,30 +42,46 @@ class LastCopy(Mirror):
         super().__init__(source.retrying_briefly(BRIEF_RETRY_S), target, wanted=wanted, phase=phase)
         self.stall_s = source.timeout_s
         self._patience_s = source.retry.timeout_s
+        self._backlog_ends: dict[SourcePartition, int] = {}
+        """The end offset of each partition when the source first told it."""
 
     async def run(self, began_s: float) -> CopyCycle:
         """Return the last cycle, or raise its error. `began_s` is when the source was first asked.
 
-        A cycle makes progress if it copies records, and leaves less unread than all before it.
-        Records alone do not count, because producers may go on writing for ever.
+        A cycle makes progress if it copies records of the backlog, even if it then fails. Later
+        records do not count, because producers may go on writing for ever.
         """
-        network, fewest_unread = self._network, inf
-        give_up_s = began_s + self._patience_s
+        network, give_up_s = self._network, began_s + self._patience_s
         while True:
+            bytes_before, reached_before = self.progress.bytes, self._reached()
             try:
-                done = await self.cycle()
+                done: CopyCycle | Exception = await self.cycle()
             except (ClientError, CopyUnavailable) as error:
-                is_lasting = isinstance(error, ClientError) and not error.retriable
-                if is_lasting or network.now_s() + PAUSE_S >= give_up_s:
+                if isinstance(error, ClientError) and not error.retriable:
                     raise
-            else:
-                left = len(unread(done))
-                if done.bytes and left < fewest_unread:
-                    give_up_s = network.now_s() + self._patience_s
-                fewest_unread = min(fewest_unread, left)
-                if not left or network.now_s() + PAUSE_S >= give_up_s:
-                    return done
+                done = error
+            if self.progress.bytes > bytes_before and self._reached() > reached_before:
+                give_up_s = network.now_s() + self._patience_s
+            is_late = network.now_s() + PAUSE_S >= give_up_s
+            if isinstance(done, Exception):
+                if is_late:
+                    raise done
+            elif is_late or not unread(done):
+                return done
             await network.sleep(PAUSE_S)
+
+    async def _describe(self) -> ClusterDescription:
+        description = await super()._describe()
+        for topic in description.topics:
+            for partition, span in topic.spans():
+                if span:
+                    self._backlog_ends.setdefault(partition, span.end)
+        return description
+
+    def _reached(self) -> int:
+        """Return the sum of the offsets up to which the backlog is copied."""
+        ends = self._backlog_ends
+        return sum(min(at.offset, ends.get(each, 0)) for each, at in self.positions.items())
 
 
 def unread(done: CopyCycle) -> list[CopyFault]:
@@ -69,23 +90,23 @@ def unread(done: CopyCycle) -> list[CopyFault]:
 
 
 def without_silent_brokers(client: Client) -> Client:
-    """Return a new client of the same cluster, which gives up a silent broker for good."""
+    """Return a new client of the same cluster, which gives up a broker that is silent at first."""
     network = _ImpatientNetwork(client.network)
     return Client(network, client.routes.bootstrap, timeout_s=client.timeout_s, retry=client.retry)
 
 
 class _ImpatientNetwork:
-    """A `Network` in which all connections to a broker fail once opening one has timed out.
+    """A `Network` in which all connections to a broker fail if opening the first has timed out.
 
-    A request that times out does not count, because a short outage of the network causes that too.
+    Later timeouts do not count, because a congested link or a short outage causes them too.
     """
 
     def __init__(self, network: Network) -> None:
         self._network = network
-        self._silent: set[Address] = set()
+        self._is_silent: dict[Address, bool] = {}
 
     def connection(self, address: Address) -> ClientConnection:
-        return _ImpatientConnection(self._network.connection(address), address, self._silent)
+        return _ImpatientConnection(self._network.connection(address), address, self._is_silent)
 
     def now_s(self) -> float:
         return self._network.now_s()
@@ -102,24 +123,25 @@ class _ImpatientNetwork:
 
 class _ImpatientConnection:
     def __init__(
-        self, connection: ClientConnection, address: Address, silent: set[Address]
+        self, connection: ClientConnection, address: Address, is_silent: dict[Address, bool]
     ) -> None:
         self._connection = connection
         self._address = address
-        self._silent = silent
+        self._is_silent = is_silent
 
     @property
     def is_closed(self) -> bool:
         return self._connection.is_closed
 
     async def open(self, timeout_s: float) -> None:
-        if self._address in self._silent:
+        if self._is_silent.get(self._address):
             raise ConnectionError("it has not answered in time, and is not asked again")
         try:
             await self._connection.open(timeout_s)
         except TimeoutError:
-            self._silent.add(self._address)
+            self._is_silent.setdefault(self._address, True)
             raise
+        self._is_silent[self._address] = False
 
     async def request(
         self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False

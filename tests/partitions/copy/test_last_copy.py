@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from itertools import count
+
 import pytest
 
+from partitions.copy import copier
 from partitions.copy.mirror.promotion import QUIET_S, Promotion
 from tests.partitions.copy.kit import SCHEMAS, Site, pause, values
 from tests.partitions.copy.pair import everything
@@ -102,6 +105,25 @@ def test_a_cycle_that_took_longer_than_the_timeout_is_repeated_after_progress():
     site.promoter.before["FETCH"] = restart_during_a_long_cycle
     assert site.force()[0] == []
     assert site.run(values(site.new, "far")) == [b"a", b"b"]
+
+
+def test_a_slow_copy_goes_on_however_often_its_connection_breaks(monkeypatch):
+    monkeypatch.setattr(copier, "READ_BYTES", 1000)
+    site = Behind()
+    backlog = [bytes([n]) * 1000 for n in range(16)]
+    for value in backlog:
+        site.run(site.write("near", value))
+    fetches = count(1)
+
+    async def slow_link():
+        site.promoter.before["FETCH"] = slow_link
+        await pause(site.old, site.client.retry.timeout_s / 3)
+        if next(fetches) % 5 == 0:
+            raise ConnectionResetError
+
+    site.promoter.before["FETCH"] = slow_link
+    site.force()
+    assert site.run(values(site.new, "near")) == [b"a", b"b", *backlog]
 
 
 def test_a_broker_that_is_frozen_for_longer_than_one_request_is_read():
