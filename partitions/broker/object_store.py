@@ -24,6 +24,7 @@ from partitions.object_stores.seam import (
     OnBytes,
     OnFolders,
     OnListing,
+    OnProgress,
 )
 from partitions.storage.remote.folders import marker_key
 from raftlog.seams import Reactor
@@ -50,10 +51,17 @@ class _Counted:
         return self._store.put(key, content, done)
 
     def get(
-        self, key: str, position: int, length: int, done: OnBytes, *, background: bool = False
+        self,
+        key: str,
+        position: int,
+        length: int,
+        done: OnBytes,
+        *,
+        background: bool = False,
+        on_progress: OnProgress | None = None,
     ) -> None:
         self._requests["get"] += 1
-        self._store.get(key, position, length, done, background=background)
+        self._store.get(key, position, length, done, background=background, on_progress=on_progress)
 
     def copy(self, source: str, key: str, done: Done) -> None:
         self._requests["copy"] += 1
@@ -132,12 +140,26 @@ class ClusterObjectStore:
         self._when_marked(lambda store: store.delete(keys, done), done)
 
     def get(
-        self, key: str, position: int, length: int, done: OnBytes, *, background: bool = False
+        self,
+        key: str,
+        position: int,
+        length: int,
+        done: OnBytes,
+        *,
+        background: bool = False,
+        on_progress: OnProgress | None = None,
     ) -> None:
         """Read a range of an object. It is reported as missing only after verifying that the object
         store is this cluster's (it has the cluster's marker object)."""
         if (store := self._present(done)) is not None:
-            store.get(key, position, length, self._sure(done), background=background)
+            store.get(
+                key,
+                position,
+                length,
+                self._sure(done),
+                background=background,
+                on_progress=on_progress,
+            )
 
     def list(self, folder: str, after: str, done: OnListing) -> None:
         """List a page of a folder's objects. An empty listing is reported only if the cluster's

@@ -65,8 +65,9 @@ RETRIES = 4
 s, so a check of the object store's availability reports the real error instead of timing out."""
 SMALL_BYTES = 16 * 1024
 """An upload of up to this size is sent at once on any network, so it is not watched for stalls."""
-PROGRESS_BYTES = 256 * 1024
-"""A download reports its progress in steps of this size."""
+PROGRESS_BYTES = 32 * 1024
+"""A download reports its progress in steps of this size. It is small, because many downloads may
+share a narrow link, and each has to show within seconds that it has not stalled."""
 _NEVER = timedelta(days=365)
 COPY_TIMEOUT = timedelta(minutes=10)
 COPY_PAUSES_S = 0.1, 5.0

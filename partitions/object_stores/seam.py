@@ -128,6 +128,7 @@ class ObjectListing(NamedTuple):
 
 Done = Callable[[ObjectStoreError | None], None]
 OnBytes = Callable[[bytes | ObjectStoreError], None]
+OnProgress = Callable[[], None]
 OnListing = Callable[[ObjectListing | ObjectStoreError], None]
 OnFolders = Callable[[tuple[str, ...] | ObjectStoreError], None]
 
@@ -147,12 +148,20 @@ class ObjectStore(Protocol):
         """Upload an object part by part, replacing any object with the same key."""
 
     def get(
-        self, key: str, position: int, length: int, done: OnBytes, *, background: bool = False
+        self,
+        key: str,
+        position: int,
+        length: int,
+        done: OnBytes,
+        *,
+        background: bool = False,
+        on_progress: OnProgress | None = None,
     ) -> None:
         """Read up to `length` bytes from `position`. The result is only shorter where the object
         ends.
 
-        `background` means that no consumer waits for the bytes.
+        `background` means that no consumer waits for the bytes. `on_progress` is called as they
+        arrive, perhaps in a worker thread, so it should only note the time.
         """
 
     def copy(self, source: str, key: str, done: Done) -> None:

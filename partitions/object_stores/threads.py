@@ -38,6 +38,7 @@ from partitions.object_stores.seam import (
     OnBytes,
     OnFolders,
     OnListing,
+    OnProgress,
     is_key,
     read_part,
 )
@@ -268,14 +269,26 @@ class ThreadedObjectStore:
         return request
 
     def get(
-        self, key: str, position: int, length: int, done: OnBytes, *, background: bool = False
+        self,
+        key: str,
+        position: int,
+        length: int,
+        done: OnBytes,
+        *,
+        background: bool = False,
+        on_progress: OnProgress | None = None,
     ) -> None:
         """Start a read of a byte range. Reads for consumers have their own thread pool, which
         `background` reads do not use."""
         self._threads.readers.threads_max = min(self._readers(), READS_MAX) + REPEATED_READS_MAX
         pool = self._threads.others if background else self._threads.readers
         request = _Request[bytes](self._reactor, pool, self._limit_us, done)
-        goes_on = request.renew if background else None
+
+        def goes_on() -> None:
+            request.renew()
+            if on_progress is not None:
+                on_progress()
+
         request.start(lambda: self._for(key).get(key, position, length, goes_on))
 
     def copy(self, source: str, key: str, done: Done) -> None:

@@ -26,6 +26,7 @@ from partitions.object_stores.seam import (
     OnBytes,
     OnFolders,
     OnListing,
+    OnProgress,
     is_key,
     read_part,
 )
@@ -45,6 +46,8 @@ class Fate(NamedTuple):
     caller, and still take effect later."""
     error: ObjectStoreError | None = None
     """If set, the caller gets this error instead of the result."""
+    progress_us: Sequence[int] = ()
+    """A read reports after each of these times that bytes have arrived."""
 
 
 class MemoryBucket:
@@ -120,10 +123,21 @@ class MemoryObjectStore:
         return upload
 
     def get(
-        self, key: str, position: int, length: int, done: OnBytes, *, background: bool = False
+        self,
+        key: str,
+        position: int,
+        length: int,
+        done: OnBytes,
+        *,
+        background: bool = False,
+        on_progress: OnProgress | None = None,
     ) -> None:
         """Read up to `length` bytes of an object from `position`, and pass them to `done`."""
-        self._request("get", key, lambda: self._read(key)[position : position + length], done)
+        end = position + length
+        fate = self._request("get", key, lambda: self._read(key)[position:end], done)
+        if on_progress is not None:
+            for after_us in fate.progress_us:
+                self._reactor.call_at(self._reactor.now_us() + after_us, on_progress)
 
     def copy(self, source: str, key: str, done: Done) -> None:
         """Copy the object `source` to `key`."""
@@ -149,7 +163,7 @@ class MemoryObjectStore:
         key: str,
         act: Callable[[], Result],
         done: Callable[[Result | ObjectStoreError], None],
-    ) -> None:
+    ) -> Fate:
         assert not key or is_key(key), key
         self.bucket.requests[operation] += 1
         fate = self.bucket.fate(operation, key, self._reactor.random)
@@ -169,6 +183,7 @@ class MemoryObjectStore:
             clock = self.bucket.clock or self._reactor
             clock.call_at(clock.now_us() + fate.effect_us, take_effect)
         self._reactor.call_at(self._reactor.now_us() + fate.answer_us, answer)
+        return fate
 
     def _read(self, key: str) -> bytes:
         if key not in self.bucket.objects:

@@ -15,6 +15,7 @@ from partitions.object_stores.seam import (
     OnBytes,
     OnFolders,
     OnListing,
+    OnProgress,
 )
 from partitions.tiering.ownership import Ownership
 
@@ -41,11 +42,18 @@ class OwnedStore:
         self._if_owned(lambda: self._store.delete(keys, done), done)
 
     def get(
-        self, key: str, position: int, length: int, done: OnBytes, *, background: bool = False
+        self,
+        key: str,
+        position: int,
+        length: int,
+        done: OnBytes,
+        *,
+        background: bool = False,
+        on_progress: OnProgress | None = None,
     ) -> None:
         """Read a byte range of an object. Reads are allowed even if another cluster owns the
         objects."""
-        self._store.get(key, position, length, done, background=background)
+        self._store.get(key, position, length, done, background=background, on_progress=on_progress)
 
     def list(self, folder: str, after: str, done: OnListing) -> None:
         """List one page of a folder's objects. That is allowed even if another cluster owns

@@ -2,8 +2,9 @@
 
 Now and then one request hangs, on a dead connection or a slow storage node, while a second one
 would be answered at once. The store's client only repeats it after a third of its timeout, and by
-then consumers have given up. So a download that takes much longer than the recent ones is requested
-again, and the first answer counts. A request cannot be cancelled, so the other one goes on.
+then consumers have given up. So a download that has got no bytes for a long time is requested
+again, and the first answer counts. A request cannot be cancelled, so the other one goes on. A
+download that gets bytes is left alone: on a narrow link, a second request would only slow it down.
 
 Two rules spare a store that is slow for all requests: what counts as long follows the recent
 downloads, and only `REPEATED_READS_MAX` further requests run at a time.
@@ -27,7 +28,7 @@ from partitions.object_stores.seam import (
 from raftlog.seams import Reactor
 
 STALLED_US: Final = 2_000_000
-"""A download is repeated after this time at the earliest. A second repeat waits twice as long."""
+"""A download is repeated after this much silence at the earliest, and again after twice that."""
 REQUESTS_MAX: Final = 3
 """One download is requested at most this often."""
 RECENT_DOWNLOADS: Final = 32
@@ -43,8 +44,8 @@ class _Download:
     position: int
     length: int
     done: OnBytes
-    requested_us: int = 0
-    """When its latest request was sent."""
+    silent_since_us: int = 0
+    """When it was last requested, or got bytes."""
     requests: int = 0
     unanswered: int = 0
 
@@ -63,6 +64,8 @@ class Downloads:
         self, reactor: Reactor, store: ObjectStore, on_request: Callable[[], None]
     ) -> None:
         """`on_request` is called for each request to the store, repeats included."""
+        self.arrived_us = 0
+        """When any download last got bytes."""
         self._reactor = reactor
         self._store = store
         self._on_request = on_request
@@ -89,7 +92,7 @@ class Downloads:
         for download in self._running:
             if self._unanswered - len(self._running) >= REPEATED_READS_MAX:
                 return
-            is_stalled = now_us - download.requested_us >= stalled_us * download.requests
+            is_stalled = now_us - download.silent_since_us >= stalled_us * download.requests
             if is_stalled and download.requests < REQUESTS_MAX:
                 self._request(download)
 
@@ -102,13 +105,20 @@ class Downloads:
         return sorted(recent)[len(recent) * 3 // 4] if recent else 0
 
     def _request(self, download: _Download) -> None:
-        download.requested_us = self._reactor.now_us()
+        download.silent_since_us = now_us = self._reactor.now_us()
         download.requests += 1
         download.unanswered += 1
         self._unanswered += 1
         self._on_request()
-        answered = partial(self._answered, download, download.requested_us)
-        self._store.get(download.key, download.position, download.length, answered)
+        answered = partial(self._answered, download, now_us)
+        arrived = partial(self._arrived, download)
+        self._store.get(
+            download.key, download.position, download.length, answered, on_progress=arrived
+        )
+
+    def _arrived(self, download: _Download) -> None:
+        """Note that a download has got bytes. This may run in a worker thread."""
+        download.silent_since_us = self.arrived_us = self._reactor.now_us()
 
     def _answered(
         self, download: _Download, requested_us: int, result: bytes | ObjectStoreError
@@ -120,6 +130,8 @@ class Downloads:
         if isinstance(result, ObjectStoreUnavailable) and download.unanswered:
             return  # The other request may still succeed.
         del self._running[download]
+        if not isinstance(result, ObjectStoreError):
+            self._arrived(download)
         now_us = self._reactor.now_us()
         self._durations.append(_Duration(now_us, now_us - requested_us))
         download.done(result)

@@ -343,6 +343,7 @@ class RemoteReader:
                 del self._queue[piece]
                 self._cache.remove(piece)
         self._downloads.repeat_stalled()
+        self._waits.arrived_us = self._downloads.arrived_us
         self.streams.sweep()
         self._cache.give_up_unused(now_us - UNUSED_US, self.streams.is_inside)
         self._cache.expire(now_us - IDLE_US)
@@ -389,7 +390,6 @@ class RemoteReader:
             self._fail(piece, str(result))
         else:
             self.counters.read_bytes += len(result)
-            self._waits.arrived_us = self._reactor.now_us()
             self._arrived(piece, result)
         if piece.failure:
             self._cache.size -= piece.memory_bytes

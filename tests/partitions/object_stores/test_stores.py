@@ -124,6 +124,13 @@ async def test_ranges_copies_and_removals(store: ObjectStore) -> None:
     assert isinstance(await ask(store.get, "d/../../outside", 0, 1), ObjectStoreDenied)
 
 
+async def test_a_download_reports_its_progress(store: ObjectStore) -> None:
+    data, reports = bytes(100_000), []
+    await put(store, "c/a", data=data)
+    assert await ask(store.get, "c/a", 0, len(data), on_progress=lambda: reports.append(1)) == data
+    assert reports
+
+
 async def test_an_empty_range_is_the_end_of_the_object(open_store: Open, server: S3Server) -> None:
     store, server.sends_empty_ranges = open_store(), True
     for data in (b"", b"0123"):

@@ -101,6 +101,26 @@ def test_a_store_that_hangs_gets_few_repeats_and_patient_reads_end():
     assert model.bucket.requests["get"] == RemoteLimits().requests + REPEATED_READS_MAX
 
 
+def trickling(answer_s, until_s):
+    return Fate(answer_s * US, progress_us=range(US, until_s * US + 1, US))
+
+
+def test_a_download_that_gets_bytes_is_not_repeated_and_a_patient_read_waits_for_it():
+    model = remote_log(1)
+    model.bucket.fate = lambda *_: trickling(15, until_s=15)
+    failures = download_indexes(model, 20 * US)
+    model.sleep(16 * US)
+    assert failures == [None] and model.bucket.requests["get"] == 1
+
+
+def test_a_download_that_stalls_halfway_is_repeated():
+    model = remote_log(1)
+    give_fates(model, {0: trickling(30, until_s=3)})
+    failures = download_indexes(model, 20 * US)
+    model.sleep(3 * US + STALLED_US + 2 * SWEEP_US)
+    assert failures == [None]
+
+
 def test_a_slow_spell_is_forgotten():
     model = remote_log(1)
     model.bucket.fate = lambda *_: Fate(8 * US)
