@@ -17,6 +17,7 @@ from typing import Final
 from partitions.api.data.fetch_target import READ_COMMITTED
 from partitions.errors import KafkaError
 from partitions.records import (
+    HEADER_BYTES,
     ControlType,
     EndTxnMarker,
     build_end_txn_marker,
@@ -117,6 +118,15 @@ def _is_gap(batches: Buffer, offset: int, end: int) -> bool:
         return all(record.offset < offset for record in records)
     except KafkaError:
         return False
+
+
+def is_emptied(replica: Replica) -> bool:
+    """Return whether a compacted log is one gap from its start to its end. May raise WouldBlock."""
+    start, end = replica.log_start_offset, replica.high_watermark
+    if not replica.config.compacts or not replica.local_start_offset <= start < end:
+        return False
+    first = replica.read(start, HEADER_BYTES, end, at_least_one=False)
+    return is_one_empty_batch(first) and end_of(first) >= end
 
 
 def _marker(offset: int, leader_epoch: int) -> bytes:

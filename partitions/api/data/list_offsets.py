@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from metadata.settings.kinds import kind_of
 from partitions import wire
+from partitions.api.data.fetch_ends import is_emptied
 from partitions.api.data.services import DataServices
 from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.gather import Gather, write_due_us
@@ -56,6 +57,9 @@ whose search has not finished by then get a retriable error."""
 NOT_AVAILABLE_VERSION = 5
 """Clients before this version of ListOffsets do not know OFFSET_NOT_AVAILABLE, and get another
 retriable error (KIP-207)."""
+SKIPS_GAP_VERSION = 1
+"""Up to this version of ListOffsets, a log that compaction has emptied begins at its end. No
+response to a Fetch takes aiokafka 0.12 there without harm to kafka-python 2.0.2."""
 TURN_US = 2_000
 """A ListOffsets searches by timestamp for at most this long at a time, and then lets other work
 run, because searches decode batches on the event loop."""
@@ -277,7 +281,8 @@ def _offset_at(
     if timestamp == LATEST:
         return TimestampedOffset(NO_TIMESTAMP, end)
     if timestamp == EARLIEST:
-        return TimestampedOffset(NO_TIMESTAMP, replica.log_start_offset)
+        skips_gap = context.api_version <= SKIPS_GAP_VERSION and is_emptied(replica)
+        return TimestampedOffset(NO_TIMESTAMP, end if skips_gap else replica.log_start_offset)
     if timestamp == EARLIEST_LOCAL:
         return TimestampedOffset(NO_TIMESTAMP, replica.local_start_offset)
     if timestamp in (LATEST_TIERED, EARLIEST_PENDING_UPLOAD):

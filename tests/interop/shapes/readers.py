@@ -15,6 +15,8 @@ from pathlib import Path
 from typing import NamedTuple
 from uuid import uuid4
 
+from confluent_kafka.admin import OffsetSpec
+
 from jepsen.systems import kafka_jars as jars
 from jepsen.systems.quorate import Quorate
 from tests.interop import npm
@@ -25,7 +27,7 @@ from tests.interop.old_clients.cluster import Cluster, running
 from tests.interop.old_clients.processes import PATIENCE_S, Member, Message, member
 from tests.interop.old_clients.rows import attempt
 from tests.interop.results import Result
-from tests.interop.shapes.table import LOG_END, PREFIX, Log, Table
+from tests.interop.shapes.table import LOG_END, PREFIX, CompactedLog, Log, Table
 from tests.live.waiting import wait_for
 
 HERE = Path(__file__).parent
@@ -147,6 +149,9 @@ def check_from_the_start(table: Table, readers: Sequence[Client], patience_s: fl
             started.append(_start(stack, table, f"{client.name} {level}", client, level, starts))
         _expect_records(started, patience_s)
         _expect_idling(table, started, patience_s)
+        for reader in started:
+            if reader.client.name.startswith("aiokafka"):
+                _expect_ends(table, f"{reader.client.name} {reader.level}", patience_s)
 
 
 def check_at_the_end(table: Table, readers: Sequence[Client], patience_s: float) -> None:
@@ -198,6 +203,18 @@ def _expect_records(readers: Sequence[Reader], patience_s: float) -> None:
     with suppress(AssertionError):  # the faults say more
         wait_for(lambda: not _faults(readers), patience_s, "the records", poll_s=0.1)
     assert not _faults(readers), "\n".join(_faults(readers))
+
+
+def _expect_ends(table: Table, group: str, patience_s: float) -> None:
+    """The group must commit the end of each compacted log. aiokafka commits its position, for which
+    programs wait when they load such a topic."""
+    topics = [log.topic for log in table.logs if isinstance(log, CompactedLog)]
+    ends = {(topic, 0): table.cluster.offset(topic, 0, OffsetSpec.latest()) for topic in topics}
+
+    def has_reached_them() -> bool:
+        return ends.items() <= table.cluster.committed(group).items()
+
+    wait_for(has_reached_them, patience_s, f"{group} to reach the ends", poll_s=0.1)
 
 
 def _expect_idling(table: Table, readers: Sequence[Reader], patience_s: float) -> None:

@@ -152,6 +152,14 @@ def removed_tombstone(log: Log) -> None:
     log.compact()
 
 
+def removed_everything(log: Log) -> None:
+    """All keys are deleted. At the log's end, that leaves offsets without any record."""
+    log.write(log.new())
+    log.write(*[each._replace(value=None) for each in log.messages])
+    log.forget(log.messages)
+    log.compact()
+
+
 def removed_last_records(log: Log) -> None:
     tombstones = [log.new()._replace(value=None) for _ in range(3)]
     log.forget(log.write(log.new(), *tombstones)[1:])
@@ -187,6 +195,7 @@ SHAPES: dict[Callable, type[Log]] = {
     gap_of_many_files: ImportedLog,
     trim_inside_a_gap: ImportedLog,
     removed_tombstone: CompactedLog,
+    removed_everything: CompactedLog,
     removed_last_records: CompactedLog,
     removed_transaction: CompactedLog,
     committed_transaction: Log,

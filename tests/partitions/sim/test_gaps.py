@@ -8,6 +8,7 @@ from typing import NamedTuple
 import pytest
 
 from metadata.settings.tiering import ENABLE, URL
+from partitions import wire
 from partitions.api.data.fetch_ends import (
     DECODED_RECORDS_MAX,
     SEARCHED_BYTES_MAX,
@@ -15,6 +16,7 @@ from partitions.api.data.fetch_ends import (
 )
 from partitions.client import NodeDestination, TopicPartition, configs, imports, results
 from partitions.client.configs import ConfigOwnerType
+from partitions.client.offsets import EARLIEST
 from partitions.copy.batches import read_chunk
 from partitions.records import (
     ControlType,
@@ -133,6 +135,14 @@ class Copy:
         """Return the kind and the last offset of each batch that the first partition sends."""
         (batches,) = self.cluster.run(self.batches(offset, **options))
         return [(kind_of(header), header.last_offset) for header, _ in batches]
+
+    def earliest(self, version):
+        schema = wire.list_offsets
+        part = schema.ListOffsetsPartition(partition_index=0, timestamp=EARLIEST)
+        topic = schema.ListOffsetsTopic(name="t", partitions=[part])
+        request = schema.ListOffsetsRequest(replica_id=-1, topics=[topic])
+        response = self.cluster.run(self.client.send(NodeDestination(1), request, version=version))
+        return response.topics[0].partitions[0].offset
 
     def ask(self, *offsets, **options):
         return self.cluster.run(self.fetch(*offsets, **options))
@@ -316,6 +326,19 @@ def test_version_4_gets_no_earlier_batch_from_the_object_store():
     copy.gap()
     copy.move_to("object store")
     assert copy.ask(3, version=4) == ([[]], [[]], True)
+
+
+@pytest.mark.parametrize("tier", ["memory", "disk"])
+def test_an_emptied_log_begins_at_its_end_for_the_clients_of_version_4(tier):
+    copy = Copy({"cleanup.policy": "compact"})
+    copy.gap(5)
+    copy.gap(3 * SPAN_MAX)
+    copy.move_to(tier)
+    assert [copy.earliest(version) for version in (1, 2)] == [copy.ends[0], 0]
+    copy.record()
+    assert copy.earliest(1) == 0
+    copy.gap()
+    assert copy.earliest(1) == 0
 
 
 def test_a_partition_that_is_waited_at_holds_up_no_other():
