@@ -1,4 +1,7 @@
-"""A cluster of an earlier release is upgraded under load, broker by broker, and goes back."""
+"""A cluster of an earlier release is upgraded under load, broker by broker, and goes back.
+
+One of 0.9.0 refuses that, and is upgraded all at once.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +16,7 @@ from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import read_properties
 from tests.isolation import python_path
 from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import Cluster, running
-from tests.live.conftest import Command
+from tests.live.cluster import Cluster, ask, running
 from tests.live.load import IMPATIENT, PATIENCE_S, Load, check_exactly_once, loading, read_all
 from tests.live.waiting import wait_for
 from tests.releases import RELEASES, Release, released_code
@@ -23,13 +25,7 @@ pytestmark = pytest.mark.live
 
 BROKERS = (1, 2, 3)
 PARTITIONS = 6
-OLDEST = next(each for each in RELEASES if each.version == "0.10.0")
-"""Rolling upgrades begin at this release."""
-
-
-@pytest.fixture(params=sorted({OLDEST, RELEASES[-1]}), ids=lambda each: each.commit)
-def release(request: pytest.FixtureRequest) -> Release:
-    return request.param
+BY_VERSION = {each.version: each for each in RELEASES}
 
 
 @pytest.fixture
@@ -112,46 +108,63 @@ def contents(directory: Path) -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
 
 
-def raise_the_level(release, former, cluster, operator, load, quorate):
-    """Broker 3 runs the former release. Afterwards it cannot go back."""
-    data = cluster.brokers[3].config.with_name("data")
-    for asked in cluster.bootstrap.split(","):
-        early = quorate("cluster", "upgrade", "--bootstrap", asked)
-        assert early.code != 0 and "not supported by these brokers" in early.err
-
-    operator.replace(3)
-    said = quorate.succeeds("cluster", "upgrade")
-    assert f"feature level {LEVEL_MAX} now, before {release.level}" in said
-    load.wait_for_progress("after the upgrade", PARTITIONS)
-
-    cluster.kill(3)
-    before = contents(data)
-    cluster.start(3, former)
-    wait_for(lambda: cluster.own(3).poll() is not None, 60, "the last release to refuse")
-    assert "format.version is" in cluster.brokers[3].log.read_text()[-1000:], "it says why"
-    assert contents(data) == before
-    cluster.keep_up(3)
-    cluster.wait_ready()
-    operator.payments.pay()
+def create_topics(quorate):
+    quorate.succeeds("topic", "create", "orders", "-p", str(PARTITIONS), "-r", "3")
+    quorate.succeeds("topic", "create", "payments", "-p", "1", "-r", "3")
 
 
 @pytest.mark.guard
-def test_a_cluster_is_upgraded_under_load_and_goes_back_before_that_is_final(
-    cluster: Cluster, release: Release, former: Mapping[str, str], quorate: Command
-) -> None:
-    quorate.succeeds("topic", "create", "orders", "-p", str(PARTITIONS), "-r", "3")
-    quorate.succeeds("topic", "create", "payments", "-p", "1", "-r", "3")
+@pytest.mark.parametrize("release", [BY_VERSION["0.10.0"], RELEASES[-1]], ids=lambda x: x.version)
+def test_a_cluster_is_upgraded_under_load_and_goes_back(cluster, release, former, quorate):
+    create_topics(quorate)
     data = cluster.brokers[3].config.with_name("data")
     with loading(cluster, "orders") as load:
         operator = Operator(cluster, load)
         for broker in BROKERS:
             operator.replace(broker)
-        assert read_properties(OsFileSystem(data)).format_version == directory_version(
-            release.level
-        )
+        version = read_properties(OsFileSystem(data)).format_version
+        assert version == directory_version(release.level)
+        for broker in reversed(BROKERS):
+            operator.replace(broker, former)
+    operator.payments.check()
+    check_exactly_once(load, read_all(cluster, "orders", PARTITIONS))
 
+
+@pytest.mark.guard
+@pytest.mark.parametrize("release", [BY_VERSION["0.9.0"]], ids=lambda x: x.version)
+def test_older_brokers_are_refused_go_on_and_are_upgraded_at_once(
+    cluster, release, former, quorate
+):
+    create_topics(quorate)
+    third = cluster.brokers[3]
+    with loading(cluster, "orders") as load:
+        operator = Operator(cluster, load)
+        operator.payments.pay()
+        cluster.terminate(3)
+        cluster.start(3)
+        wait_for(lambda: "0.9.0 or earlier" in third.log.read_text(), PATIENCE_S, "the refusal")
+        load.wait_for_progress("beside the upgraded broker", PARTITIONS)
+        first = cluster.brokers[1].kafka
+        wait_for(lambda: ask(first) == {1, 2}, PATIENCE_S, "a cluster without broker 3")
         operator.replace(3, former)
-        if release.level < LEVEL_MAX:
-            raise_the_level(release, former, cluster, operator, load, quorate)
+
+    for broker in BROKERS:
+        cluster.terminate(broker)
+    for broker in BROKERS:
+        cluster.start(broker)
+    cluster.wait_ready()
+    said = quorate.succeeds("cluster", "upgrade")
+    assert f"feature level {LEVEL_MAX} now, before {release.level}" in said
+    operator.payments.pay()
+
+    cluster.kill(3)
+    data = third.config.with_name("data")
+    before = contents(data)
+    cluster.start(3, former)
+    wait_for(lambda: cluster.own(3).poll() is not None, 60, "the former release to refuse")
+    assert "format.version is" in third.log.read_text()[-1000:], "it says why"
+    assert contents(data) == before
+    cluster.keep_up(3)
+    cluster.wait_ready()
     operator.payments.check()
     check_exactly_once(load, read_all(cluster, "orders", PARTITIONS))

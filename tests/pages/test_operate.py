@@ -5,7 +5,7 @@ import pytest
 from tests.pages.blocks import Block
 from tests.pages.cluster import DESK, checkout, deploy, install
 from tests.pages.reader import block_of, follow, numbered, reading, wait_until_shown
-from tests.releases import RELEASES, released_code
+from tests.releases import last_release, released_code
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 
@@ -20,15 +20,21 @@ def check_records(desk):
 
 
 def test_upgrade(site):
-    former = released_code(RELEASES[-1].commit, site.directory / "former")
+    """The cluster begins with 0.9.0, so that there is a feature level to raise."""
+    former = last_release(site.directory / "former")
     new = checkout(site.directory / "new")
-    desk, brokers = deploy(site, former)
+    desk, brokers = deploy(site, released_code("d95f8d78", site.directory / "first"))
     fill(desk)
     bootstrap = desk.run("echo $QUORATE_BOOTSTRAP").strip()
-    for release in (new, former):
+    step = block_of("operate/upgrade.md", "pip install")
+    for machine in brokers:
+        machine.run(f"cd {new}; export QUORATE_BOOTSTRAP={bootstrap}")
+    for command in step.text.splitlines(keepends=True)[1:]:  # stop all, then install, ...
         for machine in brokers:
-            machine.run(f"cd {release}; export QUORATE_BOOTSTRAP={bootstrap}")
-            follow(numbered(block_of("operate/upgrade.md", "pip install"), machine), machine)
+            follow(numbered(Block(command), machine), machine)
+    for machine in brokers:
+        machine.run(f"cd {former}")
+        follow(numbered(step, machine), machine)
     check_records(desk)
     for machine in brokers:
         machine.run(f"cd {new}")
