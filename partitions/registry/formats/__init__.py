@@ -5,7 +5,8 @@ values. `check` compares it with earlier versions. References are passed in as t
 makes this package read a file or open a connection. Both functions block, may run in any thread,
 and abort when they exceed the `limits`. A format's libraries are imported when it is first used.
 
-- All formats share `parsing`, `schema`, `compatibility`, `comparison`, `limits` and `errors`.
+- All formats share `parsing`, `schema`, `compatibility`, `comparison`, `number_types`, `limits`
+  and `errors`.
 - Avro is in `avro`, with `avro_types`, `avro_rules` and `avro_data`.
 - JSON Schema is in `json_schema`, with `json_nodes`, `json_rules` and `json_flaws`. `json_text`
   reads and writes JSON for all formats, and `floats` rounds its numbers.

@@ -50,7 +50,8 @@ _VALUES_MAX: Final = 100_000
 _VALUES_PER_BYTE_MAX: Final = 8
 
 
-def _time_kind(one: Type) -> tuple[str, int] | None:
+def time_kind(one: Type) -> tuple[str, int] | None:
+    """Return the kind of date or time that the type holds, and its digits after the seconds."""
     logical = one.source.get("logicalType")
     return _TIMES.get((one.kind, logical)) if isinstance(logical, str) else None
 
@@ -97,8 +98,8 @@ class AvroDataDecoder:
         if kind == "string":
             return self._string()
         if kind in ("int", "long"):
-            number, time_kind = self._long(), _time_kind(one)
-            return _time_text(number, *time_kind) if time_kind else number
+            number, unit = self._long(), time_kind(one)
+            return _time_text(number, *unit) if unit else number
         if kind in ("bytes", "fixed"):
             return bytes_text(one, self._take(one.size if kind == "fixed" else self._long()))
         if kind in ("float", "double"):
@@ -302,8 +303,8 @@ class Converter:
     def _scalar(self, one: Type, value: Any, path: str) -> object:
         kind = one.kind
         if kind in ("int", "long"):
-            if isinstance(value, str) and (time_kind := _time_kind(one)) and not self._is_default:
-                value = _time_number(value, *time_kind)
+            if isinstance(value, str) and (unit := time_kind(one)) and not self._is_default:
+                value = _time_number(value, *unit)
             limit = 2**31 if kind == "int" else 2**63
             fits = type(value) is int and -limit <= value < limit
         elif kind in ("float", "double"):
@@ -377,8 +378,8 @@ def _time_number(text: str, name: str, digits: int) -> int:
 
 
 def _expected(one: Type) -> str:
-    if time_kind := _time_kind(one):
-        return f'a {one.source["logicalType"]} such as "{_EXAMPLES[time_kind[0]]}"'
+    if unit := time_kind(one):
+        return f'a {one.source["logicalType"]} such as "{_EXAMPLES[unit[0]]}"'
     if decimal := one.decimal:
         return f"a decimal of at most {decimal[0]} digits, {decimal[1]} of them after the point"
     if one.kind == "enum":

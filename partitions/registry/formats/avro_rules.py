@@ -1,12 +1,18 @@
-"""Decides whether one Avro schema can read data written with another, by Avro's specification."""
+"""Decides whether one Avro schema reads data written with another unchanged.
+
+The rules are those of Avro's specification, which also allows promotions that round a number, and
+ignores what a logical type means. Both are refused here.
+"""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from typing import Final
 
+from partitions.registry.formats.avro_data import time_kind
 from partitions.registry.formats.avro_types import Type
 from partitions.registry.formats.comparison import Break, Sides, Steps
+from partitions.registry.formats.number_types import holds
 
 _PROMOTIONS: Final = {
     "int": ("long", "float", "double"),
@@ -15,6 +21,7 @@ _PROMOTIONS: Final = {
     "string": ("bytes",),
     "bytes": ("string",),
 }
+_NUMBERS: Final = {"int": "int32", "long": "int64", "float": "float", "double": "double"}
 
 
 @dataclass(frozen=True)
@@ -29,10 +36,11 @@ class AvroRules:
             return found
         if reader.kind == "union":
             return (yield from self._into_union(reader, writer))
+        ours, theirs = _logical_type(reader), _logical_type(writer)
+        if ours and theirs and ours != theirs:
+            return [self._changed("TYPE_MISMATCH", "is", ours, theirs)]
         if reader.kind != writer.kind:
-            if reader.kind in _PROMOTIONS.get(writer.kind, ()):
-                return []
-            return [self._changed("TYPE_MISMATCH", "can be", reader.label, writer.label)]
+            return self._promoted(reader, writer)
         if reader.inner:
             return list((yield reader.inner[0], writer.inner[0]))
         if not _names_match(reader, writer):
@@ -41,17 +49,25 @@ class AvroRules:
             return (yield from self._fields(reader, writer))
         return self._values(reader, writer)
 
+    def _promoted(self, reader: Type, writer: Type) -> list[Break]:
+        mismatch = self._changed("TYPE_MISMATCH", "can be", reader.label, writer.label)
+        if reader.kind not in _PROMOTIONS.get(writer.kind, ()):
+            return [mismatch]
+        if writer.kind in _NUMBERS and not holds(_NUMBERS[reader.kind], _NUMBERS[writer.kind]):
+            return [mismatch._replace(cause=f"{mismatch.cause}, which rounds large numbers")]
+        return []
+
     def _into_union(self, reader: Type, writer: Type) -> Steps[Type]:
         alike = [one for one in reader.inner if one.kind == writer.kind]
+        promoted = [one for one in reader.inner if one.kind in _PROMOTIONS.get(writer.kind, ())]
         nearest: list[Break] = []
-        for branch in alike or reader.inner:
+        for branch in alike or promoted[:1]:  # A reader takes the first, even if that rounds.
             self.sides.budget.step()
             if _names_match(branch, writer):
                 found = yield branch, writer
                 if not found:
                     return []
-                if alike:
-                    nearest = list(found)
+                nearest = list(found)
         cause = f"can be {writer.label} in {self.sides.writer}, but not in {self.sides.reader}"
         return nearest or [Break("MISSING_UNION_BRANCH", "", cause)]
 
@@ -90,6 +106,13 @@ class AvroRules:
     def _changed(self, kind: str, verb: str, ours: object, theirs: object) -> Break:
         cause = f"{verb} {theirs} in {self.sides.writer}, but {ours} in {self.sides.reader}"
         return Break(kind, "", cause)
+
+
+def _logical_type(one: Type) -> str | None:
+    """Return the logical type that says how to read a number or bytes, if it is valid."""
+    name = one.source.get("logicalType")
+    is_valid = time_kind(one) or one.decimal or (one.kind, name) == ("bytes", "big-decimal")
+    return name if is_valid else None
 
 
 def _names_match(reader: Type, writer: Type) -> bool:

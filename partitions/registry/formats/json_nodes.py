@@ -45,6 +45,7 @@ class JsonSchemaNode:
     properties: dict[str, JsonSchemaNode] = field(default_factory=dict)
     patterns: dict[str, JsonSchemaNode] = field(default_factory=dict)
     dependents: dict[str, JsonSchemaNode] = field(default_factory=dict)
+    branches: dict[str, JsonSchemaNode] = field(default_factory=dict)  # These are then and else.
     items: JsonSchemaNode | None = None
     additional: JsonSchemaNode | None = None
     unevaluated: JsonSchemaNode | None = None
@@ -219,14 +220,12 @@ class Builder:
             ):
                 parts = self._each(source, "prefixItems", pointer, resolver)
                 node.as_tuple = replace(node, parts=parts, items=None, additional=one("items"))
+        elif kind == "if":
+            node.branches = {word: found for word in ("then", "else") if (found := one(word))}
         # These are not compared, but their references have to exist.
-        unused = {
-            "if": ("if", "then", "else"),
-            "array": ("contains",),
-            "object": ("propertyNames",),
-        }
-        for keyword in unused.get(kind, ()):
-            one(keyword)
+        unused = {"if": "if", "array": "contains", "object": "propertyNames"}
+        if kind in unused:
+            one(unused[kind])
         return node
 
     def _each(

@@ -1,9 +1,9 @@
-"""Decides which changes of a JSON Schema are compatible, as Confluent's registry does.
+"""Decides which changes of a JSON Schema are compatible.
 
 The reader's schema has to accept all that the writer's permits. An object is *open* if it permits
 any additional property, *closed* if it permits none, and *partially open* if additional properties
-have a schema. The same holds for the items after a tuple. Like Confluent's, these rules do not
-compare `format`, `if`, `contains`, `propertyNames` and the schemas of `patternProperties`.
+have a schema. The same holds for the items after a tuple. These rules do not compare the
+condition of `if`, `contains`, `propertyNames`, and formats other than those of numbers and times.
 docs/reference/registry.md lists where the verdicts differ from Confluent's.
 """
 
@@ -23,6 +23,7 @@ from partitions.registry.formats.errors import InvalidSchema, OverLimit, brief
 from partitions.registry.formats.json_nodes import ALTERNATIVES, COMBINATIONS, JsonSchemaNode
 from partitions.registry.formats.json_text import compact
 from partitions.registry.formats.limits import Budget
+from partitions.registry.formats.number_types import NUMBER_TYPES, holds
 
 _NUMBERS: Final = ("maximum", "minimum", "exclusiveMaximum", "exclusiveMinimum")
 _BOUNDS: Final = {
@@ -34,6 +35,9 @@ _BOUNDS: Final = {
 }
 _COMPARABLE: Final = (("number", "integer"), ("enum", "const"), ("const", "enum"))
 """The pairs of different kinds, the reader's and the writer's, that can be compatible."""
+_TIME_FORMATS: Final = ("date-time", "date", "time", "duration")
+_WIDTHS: Final = ("format", "connect.type")
+"""The keywords with which OpenAPI and Kafka Connect name a type of number, such as int32."""
 _CLOSE_IT: Final = 'Only an object with "additionalProperties": false can gain properties'
 _PATTERN_SIZE_MAX: Final = 1_000_000
 _PATTERN_SECONDS_MAX: Final = 2
@@ -61,10 +65,17 @@ class JsonRules:
         if reader.kind != writer.kind and (reader.kind, writer.kind) not in _COMPARABLE:
             return self._type_changed(reader, writer)
         found = [*self._bounds(reader, writer), *self._values(reader, writer)]
+        found += self._formats(reader, writer)
         if reader.kind == "object":
             found += yield from self._object(reader, writer)
         elif reader.kind == "array":
             found += yield from self._array(reader, writer)
+        elif reader.kind == "if":
+            for word, ours in reader.branches.items():
+                if word in writer.branches:
+                    found += yield ours, writer.branches[word]
+                elif ours.kind != "any":
+                    found.append(self._only("SCHEMA_ADDED", reader, f"has a schema for {word}"))
         # Under `not`, the sides are swapped: the writer must exclude all that the reader excludes.
         elif reader.kind == "not" and (yield writer.parts[0], reader.parts[0]):
             found.append(self._only("NOT_TYPE_EXTENDED", reader, "excludes some values"))
@@ -189,6 +200,16 @@ class JsonRules:
         elif reader.kind in ("number", "integer"):
             yield from self._multiples(reader, writer)
 
+    def _formats(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> Iterator[Break]:
+        for keyword in _WIDTHS if reader.kind in ("number", "integer") else ():
+            ours, theirs = reader.get(keyword, str), writer.get(keyword, str)
+            if ours in NUMBER_TYPES and theirs in NUMBER_TYPES and not holds(ours, theirs):
+                yield self._changed("TYPE_NARROWED", reader, f"has the {keyword}", ours, theirs)
+        if reader.kind == "string":
+            ours, theirs = reader.get("format", str), writer.get("format", str)
+            if ours in _TIME_FORMATS and theirs in _TIME_FORMATS and ours != theirs:
+                yield self._changed("TYPE_CHANGED", reader, "has the format", ours, theirs)
+
     def _multiples(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> Iterator[Break]:
         ours, theirs = (one.get("multipleOf", (int, float)) for one in (reader, writer))
         if ours and not theirs:
@@ -209,6 +230,9 @@ class JsonRules:
             self.sides.budget.step()
             if name not in reader.properties:
                 found += yield from self._removed(reader, theirs, name, "PROPERTY")
+        for pattern, ours in reader.patterns.items():
+            if pattern in writer.patterns:
+                found += yield ours, writer.patterns[pattern]
         for name, ours in reader.dependents.items():
             if name in writer.dependents:
                 found += yield ours, writer.dependents[name]
@@ -220,12 +244,13 @@ class JsonRules:
         written = _names(writer.source.get("required"))
         for name in _names(reader.source.get("required")):
             ours = reader.properties.get(name)
-            if ours is None or "default" in ours.source:
+            if name in written or (ours and "default" in ours.source):
                 continue
-            if name in writer.properties:
-                if name not in written:
-                    yield self._only("REQUIRED_ATTRIBUTE_ADDED", ours, "is required")
-            elif not _is_open(writer) or ours.kind != "any":
+            if ours is None:
+                yield self._only("REQUIRED_ATTRIBUTE_ADDED", reader, f"requires {name}")
+            elif name in writer.properties:
+                yield self._only("REQUIRED_ATTRIBUTE_ADDED", ours, "is required")
+            else:
                 model = "OPEN" if _is_open(writer) else "UNOPEN"
                 cause = f"is required without a default, and missing in {self.sides.writer}"
                 yield Break(

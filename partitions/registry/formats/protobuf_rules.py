@@ -1,7 +1,8 @@
-"""Decides which changes of a Protobuf schema are compatible, as Confluent's registry does.
+"""Decides which changes of a Protobuf schema are compatible.
 
 Fields are matched by number, and messages by their name within the package. Renaming a field or
 changing an enum is always allowed, since neither changes the wire format.
+docs/reference/registry.md lists where the verdicts differ from Confluent's.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto as Field
 
 from partitions.registry.formats.comparison import Break, Sides, Steps
+from partitions.registry.formats.number_types import holds
 from partitions.registry.formats.protobuf_text import type_name
 
 # Types of one family can read each other's bytes.
@@ -30,6 +32,17 @@ _FAMILIES: Final = {
         (Field.TYPE_DOUBLE,),
     )
     for member in family
+}
+_NUMBERS: Final = {
+    member: name
+    for name, members in {
+        "bool": (Field.TYPE_BOOL,),
+        "int32": (Field.TYPE_INT32, Field.TYPE_SINT32, Field.TYPE_SFIXED32, Field.TYPE_ENUM),
+        "int64": (Field.TYPE_INT64, Field.TYPE_SINT64, Field.TYPE_SFIXED64),
+        "uint32": (Field.TYPE_UINT32, Field.TYPE_FIXED32),
+        "uint64": (Field.TYPE_UINT64, Field.TYPE_FIXED64),
+    }.items()
+    for member in members
 }
 
 
@@ -98,7 +111,8 @@ class ProtobufRules:
         for one in reader.proto.field:
             self.sides.budget.step()
             if one.number in written:
-                found += yield from self._field(reader, one, writer, written[one.number])
+                changes = yield from self._field(reader, one, writer, written[one.number])
+                found += changes or self._newly_required(reader, one, written[one.number])
         for name, message in writer.nested.items():
             if message.proto.options.map_entry:
                 continue  # Its field has judged it.
@@ -125,6 +139,9 @@ class ProtobufRules:
             return [one._replace(field=one.field or location) for one in (yield inner)]
         if _FAMILIES[ours.type] != _FAMILIES[theirs.type]:
             return [self._changed("FIELD_SCALAR_KIND_CHANGED", location, *names)]
+        if ours.type in _NUMBERS and not holds(_NUMBERS[ours.type], _NUMBERS[theirs.type]):
+            changed = self._changed("FIELD_SCALAR_KIND_CHANGED", location, *names)
+            return [changed._replace(cause=f"{changed.cause}, which misreads some numbers")]
         label, written = reader.label(ours), writer.label(theirs)
         # Repeated numbers are packed, and a reader that expects a single one drops them all.
         differs = label != written and (written == "repeated" or (label and written))
@@ -133,6 +150,12 @@ class ProtobufRules:
                 self._changed("FIELD_NUMERIC_LABEL_CHANGED", location, label or "single", written)
             ]
         return []
+
+    def _newly_required(self, reader: ProtobufMessage, ours: Field, theirs: Field) -> list[Break]:
+        if ours.label != Field.LABEL_REQUIRED or theirs.label == Field.LABEL_REQUIRED:
+            return []
+        cause = f"is required in {self.sides.reader}, but not in {self.sides.writer}"
+        return [Break("REQUIRED_FIELD_ADDED", reader.location(ours), cause)]
 
     def _presence(self, reader: ProtobufMessage, writer: ProtobufMessage) -> Iterator[Break]:
         ours = {one.number for one in reader.proto.field}

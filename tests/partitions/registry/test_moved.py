@@ -260,3 +260,24 @@ def test_a_new_reference_means_the_winner_of_a_race() -> None:
         assert (await Instance(cluster).reader.current()).schemas[1].value.schema == winner
 
     cluster.run(check())
+
+
+def test_a_change_that_was_once_accepted_stays_and_can_be_registered_again() -> None:
+    millis, micros, nanos = (
+        json.dumps({"type": "long", "logicalType": f"timestamp-{unit}"})
+        for unit in ("millis", "micros", "nanos")
+    )
+    cluster = started()
+
+    async def check() -> None:
+        instance = Instance(cluster)
+        await instance.write(
+            lambda s: changes.update_config(s, "t", {"compatibilityLevel": "NONE"})
+        )
+        ids = [await instance.register("t", text) for text in (millis, micros)]
+        await instance.write(lambda state: changes.delete_config(state, "t"))
+        assert [await instance.register("t", text) for text in (millis, micros)] == ids
+        with pytest.raises(RegistryRefusal, match="timestamp-micros in version 2"):
+            await instance.register("t", nanos)
+
+    cluster.run(check())

@@ -37,6 +37,7 @@ def decimal(precision: int, scale: int) -> dict[str, object]:
 
 RENAMED = {**record(), "fields": [{"name": "b", "type": "int", "aliases": ["a"]}]}
 NO_DEFAULT = "READER_FIELD_MISSING_DEFAULT_VALUE"
+MILLIS = logical("long", "timestamp-millis")
 RULES = {
     "a field with a default is added": (record(), record(a=("int", 1)), None),
     "a field without a default is added": (record(), record(a="int"), NO_DEFAULT),
@@ -71,6 +72,17 @@ RULES = {
     "a union becomes one of its types": (["null", "int"], "int", "TYPE_MISMATCH"),
     "a record in a union breaks": (["null", record()], ["null", record(a="int")], NO_DEFAULT),
     "a logical type is added": ("long", logical("long", "timestamp-millis"), None),
+    "a time gets another unit": (MILLIS, logical("long", "timestamp-micros"), "TYPE_MISMATCH"),
+    "a time loses its zone": (MILLIS, logical("long", "local-timestamp-millis"), "TYPE_MISMATCH"),
+    "a date is promoted to a time": (logical("int", "date"), ["null", MILLIS], "TYPE_MISMATCH"),
+    "an invalid logical type means nothing": (logical("long", "date"), MILLIS, None),
+    "a union's first promotion rounds": ("int", ["float", "long"], "TYPE_MISMATCH"),
+    "a union keeps the exact type": ("long", ["double", "long"], None),
+    "a decimal gets another encoding": (
+        decimal(5, 2),
+        logical("bytes", "big-decimal"),
+        "TYPE_MISMATCH",
+    ),
     "a decimal gains digits": (decimal(5, 2), decimal(9, 2), None),
     "a decimal loses digits": (decimal(9, 2), decimal(5, 2), "TYPE_MISMATCH"),
     "a decimal changes its scale": (decimal(9, 2), decimal(9, 3), "TYPE_MISMATCH"),
@@ -89,10 +101,10 @@ def test_rule(rule: str) -> None:
     assert reasons("AVRO", old, new) == ([kind] if kind else [])
 
 
-def test_exactly_the_specified_promotions_are_compatible() -> None:
+def test_only_the_promotions_that_keep_every_value_are_compatible() -> None:
     names = ["null", "boolean", "int", "long", "float", "double", "bytes", "string"]
     fitting = {f"{a}>{b}" for a in names for b in names if a != b and not reasons("AVRO", a, b)}
-    numbers = {"int>long", "int>float", "int>double", "long>float", "long>double", "float>double"}
+    numbers = {"int>long", "int>double", "float>double"}
     assert fitting == numbers | {"string>bytes", "bytes>string"}
 
 

@@ -114,6 +114,7 @@ def test_a_schema_may_widen_but_not_narrow(kind: str) -> None:
     assert reasons("JSON", wide, narrow)[-1:] == [kind]
 
 
+NEWLY_REQUIRED = ["REQUIRED_ATTRIBUTE_ADDED"]
 RULES = {
     "annotations change": (STRING | {"title": "a"}, STRING | {"description": "b"}, []),
     "anything is permitted": (closed(a=STRING), {}, []),
@@ -128,6 +129,37 @@ RULES = {
         closed(a=STRING) | NEEDS_A,
         ["REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL"],
     ),
+    "a name without a schema is required": (opened(), opened() | NEEDS_A, NEWLY_REQUIRED),
+    "a free property is required": (
+        opened(),
+        opened(a={}) | NEEDS_A,
+        ["REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"],
+    ),
+    "a required name is declared": (opened() | NEEDS_A, opened(a={}) | NEEDS_A, []),
+    "a branch requires more": (
+        opened() | {"if": NEEDS_A, "then": {"required": ["b"]}},
+        opened() | {"if": NEEDS_A, "then": {"required": ["b", "c"]}},
+        [*NEWLY_REQUIRED, "COMBINED_TYPE_SUBSCHEMAS_CHANGED"],
+    ),
+    "a branch is new": ({"if": NEEDS_A}, {"if": NEEDS_A, "else": STRING}, ["SCHEMA_ADDED"]),
+    "a pattern's numbers are narrowed": (
+        {"patternProperties": {"a": NUMBER}},
+        {"patternProperties": {"a": INTEGER}},
+        ["TYPE_NARROWED"],
+    ),
+    "a format grows": (INTEGER | {"format": "int32"}, NUMBER | {"format": "double"}, []),
+    "a format shrinks": (
+        INTEGER | {"format": "int64"},
+        INTEGER | {"format": "int32"},
+        ["TYPE_NARROWED"],
+    ),
+    "a type of Connect shrinks": (
+        NUMBER | {"connect.type": "float64"},
+        NUMBER | {"connect.type": "float32"},
+        ["TYPE_NARROWED"],
+    ),
+    "a time becomes a date": ({"format": "date-time"}, {"format": "date"}, ["TYPE_CHANGED"]),
+    "another format changes": ({"format": "email"}, {"format": "idn-email"}, []),
     "a forbidden property is removed": (closed(a=False), closed(), []),
     "alternatives are paired as well as can be": (
         {"anyOf": [INTEGER, NUMBER]},

@@ -11,7 +11,7 @@ from partitions.registry import formats
 from partitions.registry.formats import limits, parsing
 from tests.partitions.registry.formats.kit import parsed, record
 
-NARROW, SAME, WIDE = "int", "long", "double"
+NARROW, SAME, WIDE = "int", "long", ["null", "long"]
 
 
 @pytest.mark.parametrize(
