@@ -6,12 +6,18 @@ registry can judge a schema whose references or compatibility level are still to
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
-from typing import NamedTuple
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
+from itertools import islice
+from typing import Final, NamedTuple
 
 from partitions.registry import formats
 from partitions.registry.codes import Code, RegistryRefusal
 from partitions.registry.records import Config
+
+TYPED_VERSIONS_MAX: Final = 20
+"""At BACKWARD and FULL, the types of fields are compared with this many versions before the
+latest."""
 
 
 class NewSchema(NamedTuple):
@@ -52,9 +58,26 @@ def verdict(
     if isinstance(group := config.get("compatibilityGroup"), str):
         own = new.properties.get(group)
         earlier = (each for each in earlier if each.properties.get(group) == own)
-    compared = ((each.number, each.parse()) for each in earlier)
+    remaining = iter(earlier)
+    compared = ((each.number, each.parse()) for each in remaining)
     lenient = config.get("compatibilityPolicy") == "LENIENT"
-    return formats.check(level, parsed, compared, lenient=lenient)
+    if level not in ("BACKWARD", "FULL"):
+        return formats.check(level, parsed, compared, lenient=lenient)
+    if (latest := next(compared, None)) is None:
+        return []
+    if found := formats.check(level, parsed, [latest], lenient=lenient):
+        return found
+    older = _readable(islice(remaining, TYPED_VERSIONS_MAX))
+    with suppress(formats.OverLimit):  # A long history must not stop a subject's evolution.
+        return formats.check_types(parsed, latest[1], older, lenient=lenient)
+    return []
+
+
+def _readable(versions: Iterable[EarlierVersion]) -> Iterator[tuple[int, formats.ParsedSchema]]:
+    """Leave out the versions that cannot be parsed, as another registry may have stored them."""
+    for each in versions:
+        with suppress(RegistryRefusal, formats.InvalidSchema):
+            yield each.number, each.parse()
 
 
 def parse(

@@ -16,7 +16,13 @@ and abort when they exceed the `limits`. A format's libraries are imported when 
 from __future__ import annotations
 
 from partitions.registry.formats import limits
-from partitions.registry.formats.compatibility import LEVELS, Incompatibility, check, messages
+from partitions.registry.formats.compatibility import (
+    LEVELS,
+    Incompatibility,
+    check,
+    check_types,
+    messages,
+)
 from partitions.registry.formats.errors import InvalidData, InvalidSchema, MissingLibrary, OverLimit
 from partitions.registry.formats.parsing import TYPES, parse, require
 from partitions.registry.formats.schema import ParsedSchema
@@ -31,6 +37,7 @@ __all__ = [
     "OverLimit",
     "ParsedSchema",
     "check",
+    "check_types",
     "limits",
     "messages",
     "parse",

@@ -12,7 +12,7 @@ from typing import Final
 from partitions.registry.formats.avro_data import time_kind
 from partitions.registry.formats.avro_types import Type
 from partitions.registry.formats.comparison import Break, Sides, Steps
-from partitions.registry.formats.number_types import holds
+from partitions.registry.formats.number_types import CONNECT_TIMES, holds
 
 _PROMOTIONS: Final = {
     "int": ("long", "float", "double"),
@@ -112,7 +112,7 @@ def _logical_type(one: Type) -> str | None:
     """Return the logical type that says how to read a number or bytes, if it is valid."""
     name = one.source.get("logicalType")
     is_valid = time_kind(one) or one.decimal or (one.kind, name) == ("bytes", "big-decimal")
-    return name if is_valid else None
+    return name if is_valid else CONNECT_TIMES.get(str(one.source.get("connect.name")))
 
 
 def _names_match(reader: Type, writer: Type) -> bool:

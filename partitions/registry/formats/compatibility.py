@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import islice
 from typing import Final
 
@@ -22,6 +23,14 @@ LEVELS: Final = (
     "FULL_TRANSITIVE",
 )
 _NEW: Final = "the new schema"
+_OTHER_TYPE: Final = frozenset(
+    {
+        *("TYPE_MISMATCH", "MISSING_UNION_BRANCH", "FIXED_SIZE_MISMATCH"),
+        *("FIELD_KIND_CHANGED", "FIELD_SCALAR_KIND_CHANGED", "FIELD_NAMED_TYPE_CHANGED"),
+        *("FIELD_NUMERIC_LABEL_CHANGED", "TYPE_CHANGED", "TYPE_NARROWED"),
+    }
+)
+"""The kinds of incompatibility in which a field's type cannot hold the values that were written."""
 
 
 @dataclass(frozen=True)
@@ -56,20 +65,53 @@ def check(
         budget.look()
         found = []
         for is_backward in directions[level.removesuffix("_TRANSITIVE")]:
-            reader, writer = (new, old) if is_backward else (old, new)
-            names = (_NEW, f"version {version}") if is_backward else (f"version {version}", _NEW)
-            sides = Sides(*names, budget, lenient)
-            for one in _breaks(reader, writer, sides):
-                description = (
-                    f"Readers with {sides.reader} cannot read data written with {sides.writer}: "
-                    f"{brief(one.field or 'the schema', 300)} {brief(one.cause, 600)}."
-                )
-                found.append(
-                    Incompatibility(one.kind, one.field, version, is_backward, description)
-                )
+            found += _compare(new, old, version, budget, is_backward=is_backward, lenient=lenient)
         if found:
             return found
     return []
+
+
+def check_types(
+    new: ParsedSchema,
+    latest: ParsedSchema,
+    older: Iterable[tuple[int, ParsedSchema]],
+    *,
+    lenient: bool = False,
+) -> list[Incompatibility]:
+    """Return the fields whose type in `new` cannot read the values of an `older` version, as when
+    one version has dropped a field, and `new` adds it again with another type.
+
+    The search ends at a version that `latest` cannot read either: the subject has already given
+    that one up, as with the level NONE.
+    """
+    budget = Budget("The check of compatibility")
+    for version, old in older:
+        budget.look()
+        compare = partial(_compare, old=old, version=version, budget=budget, lenient=lenient)
+        if found := [one for one in compare(new) if one.kind in _OTHER_TYPE]:
+            return [] if any(one.kind in _OTHER_TYPE for one in compare(latest)) else found
+    return []
+
+
+def _compare(
+    new: ParsedSchema,
+    old: ParsedSchema,
+    version: int,
+    budget: Budget,
+    *,
+    is_backward: bool = True,
+    lenient: bool,
+) -> list[Incompatibility]:
+    reader, writer = (new, old) if is_backward else (old, new)
+    names = (_NEW, f"version {version}") if is_backward else (f"version {version}", _NEW)
+    sides, found = Sides(*names, budget, lenient), []
+    for one in _breaks(reader, writer, sides):
+        description = (
+            f"Readers with {sides.reader} cannot read data written with {sides.writer}: "
+            f"{brief(one.field or 'the schema', 300)} {brief(one.cause, 600)}."
+        )
+        found.append(Incompatibility(one.kind, one.field, version, is_backward, description))
+    return found
 
 
 def _breaks(reader: ParsedSchema, writer: ParsedSchema, sides: Sides) -> list[Break]:

@@ -23,7 +23,7 @@ from partitions.registry.formats.errors import InvalidSchema, OverLimit, brief
 from partitions.registry.formats.json_nodes import ALTERNATIVES, COMBINATIONS, JsonSchemaNode
 from partitions.registry.formats.json_text import compact
 from partitions.registry.formats.limits import Budget
-from partitions.registry.formats.number_types import NUMBER_TYPES, holds
+from partitions.registry.formats.number_types import CONNECT_TIMES, NUMBER_TYPES, holds
 
 _NUMBERS: Final = ("maximum", "minimum", "exclusiveMaximum", "exclusiveMinimum")
 _BOUNDS: Final = {
@@ -71,14 +71,19 @@ class JsonRules:
         elif reader.kind == "array":
             found += yield from self._array(reader, writer)
         elif reader.kind == "if":
-            for word, ours in reader.branches.items():
-                if word in writer.branches:
-                    found += yield ours, writer.branches[word]
-                elif ours.kind != "any":
-                    found.append(self._only("SCHEMA_ADDED", reader, f"has a schema for {word}"))
+            found += yield from self._branches(reader, writer)
         # Under `not`, the sides are swapped: the writer must exclude all that the reader excludes.
         elif reader.kind == "not" and (yield writer.parts[0], reader.parts[0]):
             found.append(self._only("NOT_TYPE_EXTENDED", reader, "excludes some values"))
+        return found
+
+    def _branches(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> Steps[JsonSchemaNode]:
+        found: list[Break] = []
+        for word, ours in reader.branches.items():
+            if word in writer.branches:
+                found += yield ours, writer.branches[word]
+            elif ours.kind != "any":
+                found.append(self._only("SCHEMA_ADDED", reader, f"has a schema for {word}"))
         return found
 
     def _type_changed(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> list[Break]:
@@ -203,8 +208,14 @@ class JsonRules:
     def _formats(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> Iterator[Break]:
         for keyword in _WIDTHS if reader.kind in ("number", "integer") else ():
             ours, theirs = reader.get(keyword, str), writer.get(keyword, str)
-            if ours in NUMBER_TYPES and theirs in NUMBER_TYPES and not holds(ours, theirs):
-                yield self._changed("TYPE_NARROWED", reader, f"has the {keyword}", ours, theirs)
+            widest = "int64" if writer.kind == "integer" else "double"
+            written = theirs if theirs in NUMBER_TYPES else widest
+            if ours in NUMBER_TYPES and not holds(ours, written):
+                verb = f"has the {keyword}"
+                yield self._changed("TYPE_NARROWED", reader, verb, ours, theirs or "none")
+        ours, theirs = (CONNECT_TIMES.get(one.get("title", str)) for one in (reader, writer))
+        if ours and theirs and ours != theirs:
+            yield self._changed("TYPE_CHANGED", reader, "is", ours, theirs)
         if reader.kind == "string":
             ours, theirs = reader.get("format", str), writer.get("format", str)
             if ours in _TIME_FORMATS and theirs in _TIME_FORMATS and ours != theirs:

@@ -1,17 +1,32 @@
-"""Decides whether one type of number holds every value of another, for the rules of all formats."""
+"""Knows the types of numbers and times that the rules of several formats compare."""
 
 from __future__ import annotations
 
 from typing import Final
 
 _FLOATS: Final = {"float": 2**24, "float32": 2**24, "double": 2**53, "float64": 2**53}
-NUMBER_TYPES: Final = {
+NUMBER_TYPES: Final[dict[str, tuple[int, int]]] = {
     "bool": (0, 1),
     **{f"int{bits}": (-(2 ** (bits - 1)), 2 ** (bits - 1) - 1) for bits in (8, 16, 32, 64)},
     **{f"uint{bits}": (0, 2**bits - 1) for bits in (8, 16, 32, 64)},
     **{name: (-limit, limit) for name, limit in _FLOATS.items()},
 }
 """The range in which each type has all whole numbers."""
+_CONNECT, _DEBEZIUM = "org.apache.kafka.connect.data.", "io.debezium.time."
+CONNECT_TIMES: Final = {
+    _CONNECT + "Date": "date",
+    _CONNECT + "Time": "time-millis",
+    _CONNECT + "Timestamp": "timestamp-millis",
+    _DEBEZIUM + "Date": "date",
+    _DEBEZIUM + "Time": "time-millis",
+    _DEBEZIUM + "MicroTime": "time-micros",
+    _DEBEZIUM + "NanoTime": "time-nanos",
+    _DEBEZIUM + "Timestamp": "timestamp-millis",
+    _DEBEZIUM + "MicroTimestamp": "timestamp-micros",
+    _DEBEZIUM + "NanoTimestamp": "timestamp-nanos",
+}
+"""The unit of each of Kafka Connect's times, whose name is Avro's `connect.name`, and JSON Schema's
+`title`."""
 
 
 def holds(reader: str, writer: str) -> bool:

@@ -73,6 +73,11 @@ RULES = {
     "a record in a union breaks": (["null", record()], ["null", record(a="int")], NO_DEFAULT),
     "a logical type is added": ("long", logical("long", "timestamp-millis"), None),
     "a time gets another unit": (MILLIS, logical("long", "timestamp-micros"), "TYPE_MISMATCH"),
+    "a time of Connect gets another unit": (
+        MILLIS,
+        {"type": "long", "connect.name": "io.debezium.time.MicroTimestamp"},
+        "TYPE_MISMATCH",
+    ),
     "a time loses its zone": (MILLIS, logical("long", "local-timestamp-millis"), "TYPE_MISMATCH"),
     "a date is promoted to a time": (logical("int", "date"), ["null", MILLIS], "TYPE_MISMATCH"),
     "an invalid logical type means nothing": (logical("long", "date"), MILLIS, None),

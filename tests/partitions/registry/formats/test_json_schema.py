@@ -153,6 +153,13 @@ RULES = {
         INTEGER | {"format": "int32"},
         ["TYPE_NARROWED"],
     ),
+    "a narrow format is added": (INTEGER, INTEGER | {"format": "int32"}, ["TYPE_NARROWED"]),
+    "the widest format is added": (INTEGER, INTEGER | {"format": "int64"}, []),
+    "a time of Connect gets another unit": (
+        INTEGER | {"title": "io.debezium.time.Timestamp"},
+        INTEGER | {"title": "io.debezium.time.MicroTimestamp"},
+        ["TYPE_CHANGED"],
+    ),
     "a type of Connect shrinks": (
         NUMBER | {"connect.type": "float64"},
         NUMBER | {"connect.type": "float32"},
