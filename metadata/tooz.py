@@ -113,6 +113,12 @@ class Lock(locking.Lock):
             finally:
                 block.leave()
 
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        """Release the lock. Raise ToozError if it was lost, unless the block has failed itself."""
+        was_acquired = self._has is not None
+        if not self.release() and was_acquired and kind is None:
+            raise tooz.ToozError(f"the lock {self._key} was lost before its block ended")
+
     def break_(self) -> bool:
         """Take the lock away from its holder."""
         with translated():

@@ -11,6 +11,8 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+import tooz
+from tooz import coordination
 
 import metadata.blocking
 from raftlog import free_ports
@@ -58,3 +60,16 @@ def test_the_driver_passes_the_suite_of_tooz(tmp_path: Path) -> None:
     print(run.stdout)
     assert run.returncode == 0
     assert set(re.findall(r"^SKIPPED .*?\.py:\d+: (.*)$", run.stdout, re.M)) <= NOT_FOR_THIS_DRIVER
+
+
+def test_a_block_whose_lock_was_lost_raises(tmp_path: Path) -> None:
+    address = f"127.0.0.1:{free_ports.pick(1)[0]}"
+    with metadata.blocking.open(tmp_path, address, secret="sesame"), ExitStack() as stack:
+        coordinator = coordination.get_coordinator(f"quorate://{address}?secret=sesame", b"me")
+        coordinator.start()
+        stack.callback(coordinator.stop)
+        lock = coordinator.get_lock(b"job")
+        with pytest.raises(tooz.ToozError, match="was lost"), lock:
+            lock.break_()
+        with lock:
+            assert lock.release()
