@@ -11,6 +11,7 @@ from cli.input.paths import InputFile
 from cli.shared_options import (
     Target,
     dry_run_option,
+    moved_keys_option,
     output_option,
     registry_option,
     target_options,
@@ -30,12 +31,19 @@ if TYPE_CHECKING:
     type=click.IntRange(1),
     help="Lower the file's replication factors to this, for a small cluster.",
 )
+@moved_keys_option
 @wait_option("How long to wait for the leaders of new partitions.", 60.0)
 @output_option
 @registry_option
 @target_options
 def apply(
-    file: Path, dry_run: bool, max_replicas: int | None, wait_s: float, output: str, target: Target
+    file: Path,
+    dry_run: bool,
+    max_replicas: int | None,
+    accepts_moved_keys: bool,
+    wait_s: float,
+    output: str,
+    target: Target,
 ) -> None:
     """Create the topics, queues, delay topics and schemas that a TOML file declares.
 
@@ -57,7 +65,7 @@ def apply(
     from partitions.tools.apply.applying import apply_declarations
     from partitions.tools.apply.file import read_declarations
 
-    declared = read_declarations(file)
+    declared = read_declarations(file)._replace(accepts_moved_keys=accepts_moved_keys)
     if max_replicas is not None:
         declared = declared.with_at_most(max_replicas)
     changes: list[Difference] = []

@@ -17,6 +17,7 @@ from cli.records.parsing import Outgoing
 from cli.shared_options import Command, Target, passed_as
 from cli.terminal.output import note
 from metadata.input.text import hint
+from metadata.settings.delays import DELAY_PREFIX
 from partitions.tools.errors import Invalid
 from partitions.tools.words import duration
 
@@ -106,7 +107,7 @@ def delay_topic_for(
     if delay_topics:
         delay_topic = delay_topics[0]
     else:
-        delay_topic, _ = run(target, delays.create, topic, delays.DELAY_PREFIX + topic, {}, True)
+        delay_topic, _ = run(target, delays.create, topic, DELAY_PREFIX + topic, {}, True)
         note(f"quorate: created the delay topic {delay_topic.name}")
     delays.require_bound(delay_topic)
     if delay_topic.max_ms is not None and delay.length_ms > delay_topic.max_ms:

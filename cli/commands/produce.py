@@ -28,7 +28,7 @@ from cli.records.parsing import (
     schema_records,
     text_records,
 )
-from cli.records.placement import warn_of_partitioner
+from cli.records.placement import placed
 from cli.records.rendering import ENCODINGS
 from cli.shared_options import (
     Command,
@@ -345,10 +345,11 @@ def produce(
     continues with the next one. A compacted topic needs keys: a blank line without one is skipped,
     and any other fails alone.
 
-    Keys are hashed as in librdkafka, with CRC-32. Add `-X partitioner=murmur2_random` for a topic
-    that Java's clients, Kafka Streams, Connect, kafka-python or aiokafka write, and
-    `-X partitioner=fnv1a_random` for Sarama. Otherwise a value or tombstone can miss its key's
-    partition. On a compacted topic, the command warns if a sample of the records shows that.
+    In a compacted topic, keys follow the partitioner that a sample of its records shows. If none
+    fits, the command fails before it sends a key. Otherwise keys are hashed as in librdkafka, with
+    CRC-32. To choose, add `-X partitioner=murmur2_random` for Java's clients, Kafka Streams,
+    Connect, kafka-python and aiokafka, `fnv1a_random` for Sarama, or `consistent_random` for
+    librdkafka.
     """
     acks = "all" if acks == "-1" else acks
     if idempotent and acks != "all":
@@ -362,7 +363,6 @@ def produce(
     missing_keys = MissingKeys(topic, target, tally.count_missing_key)
     lines = reader(source, form, how, _encoders(topic, chosen, target), missing_keys.admits)
     warn_of_idle_headers(topic, headers, target)
-    destination = topic
     if delay is not None:
         topic, lines = delay_topic_for(topic, delay, target), delay.applied(lines)
     for option, names in _SETTINGS_OF_OPTIONS.items():
@@ -385,8 +385,8 @@ def produce(
     }
     client = clients.producer(target, **settings)
     partition_count = require_topic(client, topic, partition, target, tally.logins)
-    if partition < 0 and partition_count > 1:
-        lines = warn_of_partitioner(lines, destination, target)
+    if partition < 0 and (partition_count > 1 or delay is not None):
+        lines = placed(lines, topic, partition_count, target)
     common: Headers = [(name, os.fsencode(value)) for name, value in headers]
     send_all(client, topic, partition, common, lines, tally, delivery_timeout_s, output)
 

@@ -2,7 +2,7 @@
 
 `parsing` reads lines, and `rendering` writes them. Both support plain text, and one JSON object per
 line with all fields of a record. `decoding` decodes keys and values by their schemas. `placement`
-warns if a topic's keys were placed by another of the `partitioners`.
+follows the one of the `partitioners` that has placed a compacted topic's keys.
 
 `ranges` finds the offsets that `quorate consume` reads, and `group_reader` reads in a consumer
 group. `filters` selects records, for the console too, with the help of `conditions` and `readable`;

@@ -9,10 +9,13 @@ from collections.abc import Callable
 from functools import cached_property
 from typing import Final
 
-from cli.records.placement import ask_briefly, is_compacted
-from partitions.client import Client
+from cli.terminal.output import note
+from partitions.client import NO_RETRY
+from partitions.tools.admin import connecting
 from partitions.tools.admin.subjects import follow
-from partitions.tools.target import Target
+from partitions.tools.admin.topics import is_compacted
+from partitions.tools.errors import Failed, TimedOut, Unreachable
+from partitions.tools.target import Target, step_s
 
 POLICY_S: Final = 5.0
 """The longest wait for each response about the topic's cleanup.policy."""
@@ -38,10 +41,15 @@ class MissingKeys:
     @cached_property
     def _needs_keys(self) -> bool:
         """Return whether the topic, or a delay topic's target, is known to be compacted."""
-
-        async def read(client: Client) -> bool:
-            topic, may_ask = await follow(client, self._topic)
-            return may_ask and await is_compacted(client, topic)
-
-        check = f"whether {self._topic} needs keys"
-        return bool(ask_briefly(self._target, read, POLICY_S, check))
+        try:
+            with connecting.connected(self._target) as client:
+                client.retry = NO_RETRY
+                client.timeout_s = step_s(POLICY_S, self._target.timeout_s)
+                connecting.complete(connecting.greet(client))
+                topic, may_ask = connecting.complete(follow(client, self._topic))
+                return may_ask and connecting.complete(is_compacted(client, topic))
+        except Failed as error:
+            if isinstance(error, TimedOut | Unreachable):
+                check = f"whether {self._topic} needs keys"
+                note(f"quorate: warning: could not check {check}: {error.message}")
+            return False

@@ -1,10 +1,11 @@
-"""Hashes keys as the common producers do, and compares that with where a topic's keys are."""
+"""Hashes keys as the common producers do, and finds the one that has placed a topic's keys."""
 
 from __future__ import annotations
 
 import struct
-from collections.abc import Callable, Iterable
-from typing import Final
+import zlib
+from collections.abc import Callable, Iterable, Mapping
+from typing import Final, NamedTuple
 
 KeyHash = Callable[[bytes], int]
 PlacedKey = tuple[bytes, int]
@@ -35,6 +36,30 @@ def fnv1a(key: bytes) -> int:
     return min(state, 2**32 - state)
 
 
-def misplaced(key_hash: KeyHash, keys: Iterable[PlacedKey], count: int) -> set[PlacedKey]:
-    """Return the keys for which this hash would choose another of the `count` partitions."""
-    return {(key, partition) for key, partition in keys if key_hash(key) % count != partition}
+PARTITIONERS: Final[Mapping[str, KeyHash]] = {
+    "crc32": zlib.crc32,
+    "murmur2": murmur2,
+    "fnv1a": fnv1a,
+}
+"""The default partitioners of librdkafka, of Java's clients, and of Sarama."""
+DEFAULT: Final = "crc32"
+
+
+class Fit(NamedTuple):
+    """The partitioner that best explains where some keys are."""
+
+    name: str
+    missed: int
+    """How many of the keys it would send elsewhere. Unless that is 0, a compacted topic's
+    partitioner is unknown."""
+
+
+def best_fit(keys: Iterable[PlacedKey], count: int) -> Fit:
+    """Return the partitioner for a topic with `count` partitions and these keys. If several fit
+    equally, as in an empty topic, that is the first of `PARTITIONERS`."""
+    distinct = set(keys)
+    fits = [
+        Fit(name, sum(key_hash(key) % count != partition for key, partition in distinct))
+        for name, key_hash in PARTITIONERS.items()
+    ]
+    return min(fits, key=lambda fit: fit.missed)

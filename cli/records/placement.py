@@ -1,81 +1,155 @@
-"""Warns if `quorate produce` would send a compacted topic's keys to other partitions than theirs.
+"""Makes `quorate produce` follow the partitioner that a compacted topic's records show.
 
-Compaction works within a partition, so a value or tombstone in another one replaces nothing. The
-check only advises: if it fails, the records are sent without it.
+Compaction works within a partition, so a value or tombstone in another one replaces nothing.
 """
 
 from __future__ import annotations
 
-import zlib
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
-from itertools import islice
-from typing import Any, Final, TypeVar
+from itertools import chain, islice
+from typing import Final
 
 from cli.records.parsing import Outgoing
-from cli.records.partitioners import PlacedKey, fnv1a, misplaced, murmur2
-from cli.terminal.output import note
+from cli.records.partitioners import DEFAULT, PARTITIONERS, PlacedKey, best_fit
 from metadata.cluster.acls import AclOperation
+from metadata.input.text import hint
 from partitions.client import (
     NO_RETRY,
     Client,
     ClientError,
     TopicPartition,
     authorized,
-    configs,
     offsets,
     records,
 )
 from partitions.errors import KafkaError
 from partitions.records import HEADER_BYTES, crc_matches, iter_records, parse_header
 from partitions.tools.admin import connecting
-from partitions.tools.errors import Failed, TimedOut, Unreachable
+from partitions.tools.admin.subjects import follow
+from partitions.tools.admin.topics import is_compacted
+from partitions.tools.errors import Denied, Failed
 from partitions.tools.target import Target, step_s
 
-T = TypeVar("T")
 SAMPLE_S: Final = 1.0
-"""The longest wait for each response while keys are sampled, at the default `--timeout`."""
+"""At the default `--timeout`, a partition that takes longer to respond is left out of the sample,
+if the others have keys."""
 PARTITIONS_MAX: Final = 8
-OFFSETS_PER_PARTITION: Final = 200
-KEYS_PER_PARTITION: Final = 16
-KEY_BYTES_MAX: Final = 2048
+OFFSETS_PER_READ: Final = 200
+KEYS_PER_END: Final = 8
+KEY_BYTES_PER_READ: Final = 32 << 10
 _BATCH_BYTES_MAX: Final = 16 << 20
-_POLICY: Final = "cleanup.policy"
-_TIERED: Final = "remote.storage.enable"
-_OTHER_PARTITIONERS: Final = {"murmur2_random": murmur2, "fnv1a_random": fnv1a}
+_NAME_ONE: Final = (
+    "give the key's partition with --partition, or name the partitioner: -X partitioner="
+    "consistent_random for librdkafka's, murmur2_random for Java's, or fnv1a_random for Sarama's"
+)
+
+
+def placed(lines: Iterator[Outgoing], topic: str, count: int, target: Target) -> Iterator[Outgoing]:
+    """Pass on the records for `topic`, which has `count` partitions. Give those with a key its
+    partition, unless the user has chosen or librdkafka's default partitioner is right.
+
+    Raises Failed before the first such record if a compacted topic's partitioner is unknown.
+    """
+    if any(name in ("partitioner", "topic.partitioner") for name, _ in target.client_settings):
+        yield from lines
+        return
+    for first in lines:
+        if first.key is not None and first.partition < 0:
+            break
+        yield first
+    else:
+        return
+    name, rest = connecting.run(target, _partitioner, topic, count), chain([first], lines)
+    if name == DEFAULT:
+        yield from rest
+        return
+    key_hash = PARTITIONERS[name]
+    for record in rest:
+        if record.key is None or record.partition >= 0:
+            yield record
+        else:
+            yield record._replace(partition=key_hash(record.key) % count)
+
+
+async def _partitioner(client: Client, first_topic: str, count: int) -> str:
+    """Return the name of the partitioner to use. A delay topic takes that of its target."""
+    topic, may_ask = await follow(client, first_topic)
+    if may_ask and not await is_compacted(client, topic):
+        return DEFAULT
+    # A hidden target is not asked for by name, which brokers would log as a denial.
+    permissions = await authorized.on_topics(client, [topic] if topic == first_topic else None)
+    total = len(permissions.described[topic].partitions) if permissions.allows(topic) else 0
+    may_read = permissions.allows(topic, AclOperation.READ)
+    if total < 2 or not (may_ask or may_read):
+        return DEFAULT
+    if may_ask and topic != first_topic and total != count:
+        raise Failed(
+            f"the delay topic {first_topic} has fewer partitions than the compacted topic {topic}, "
+            "so keys would miss their records",
+            f"run {hint('quorate topic add-partitions', topic, options=f'--total {total}')}",
+        )
+    sample = await _sample(client, KeySample(topic, total, may_read))
+    fit = best_fit(sample.keys, total)
+    if not may_ask:  # The topic may be compacted, but an ordinary one must not be refused.
+        return DEFAULT if fit.missed else fit.name
+    if sample.errors and not sample.keys:
+        cause = connecting.failure(sample.errors[0], f"reading the keys of {topic}")
+        raise type(cause)(cause.reason, _NAME_ONE)
+    if sample.has_records and not may_read:
+        text = f"to find the partitioner of the compacted topic {topic} takes the permission READ"
+        raise Denied(text, _NAME_ONE)
+    if fit.missed:
+        raise Failed(
+            f"no known partitioner has placed all keys of the compacted topic {topic}, as after "
+            f"partitions were added: the nearest, {fit.name}, misses {fit.missed} of "
+            f"{len(sample.keys)} sampled keys, whose values would not be replaced or deleted",
+            _NAME_ONE,
+        )
+    return fit.name
+
+
+async def _sample(client: Client, sample: KeySample) -> KeySample:
+    """Fill `sample`. Wait for unavailable partitions only if no other has a key."""
+    patience = client.retry, client.timeout_s
+    client.retry, client.timeout_s = NO_RETRY, step_s(SAMPLE_S, client.timeout_s)
+    await sample.collect(client)
+    client.retry, client.timeout_s = patience
+    if sample.errors and not sample.keys:
+        sample.errors.clear()
+        await sample.collect(client)
+    return sample
 
 
 @dataclass
 class KeySample:
-    """Some keys of a compacted topic."""
+    """Some keys of a topic."""
 
     topic: str
-    partition_count: int = 0
-    keys: list[PlacedKey] = field(default_factory=list)
+    partition_count: int
+    may_read: bool
+    has_records: bool = False
+    keys: set[PlacedKey] = field(default_factory=set)
     errors: list[ClientError] = field(default_factory=list)
     """The errors of the partitions that could not be read."""
 
     async def collect(self, client: Client) -> None:
-        """Read recent keys of a few partitions, unless the topic is not compacted."""
-        topic = self.topic
-        permissions = await authorized.on_topics(client, [topic])
-        may_read = permissions.allows(topic, AclOperation.DESCRIBE_CONFIGS, AclOperation.READ)
-        if not may_read or not await is_compacted(client, topic):
-            return
-        self.partition_count = len(permissions.described[topic].partitions)
-        partitions = [TopicPartition(topic, number) for number in range(self.partition_count)]
+        """Read the newest keys of a few partitions, and the oldest, which show whether partitions
+        have been added since."""
+        partitions = [TopicPartition(self.topic, number) for number in range(self.partition_count)]
         ends = await self._offsets(client, partitions, offsets.LATEST)
         starts = await self._offsets(client, list(ends), offsets.EARLIEST)
         filled = [each for each, start in starts.items() if start < ends[each]]
-        read = await client.gather(
-            {
-                each: self._read(
-                    client, each, max(starts[each], ends[each] - OFFSETS_PER_PARTITION)
-                )
-                for each in filled[:PARTITIONS_MAX]
-            }
-        )
+        self.has_records = bool(filled)
+        if not self.may_read:
+            return
+        reads = {
+            (each, offset): self._read(client, each, offset)
+            for each in filled[:PARTITIONS_MAX]
+            for offset in {starts[each], max(starts[each], ends[each] - OFFSETS_PER_READ)}
+        }
+        read = await client.gather(reads)
         self.errors += [each for each in read.values() if isinstance(each, ClientError)]
 
     async def _offsets(
@@ -87,94 +161,13 @@ class KeySample:
 
     async def _read(self, client: Client, partition: TopicPartition, offset: int) -> None:
         fetched = await records.fetch(client, partition, offset)
-        keys = dict.fromkeys(_keys_in(memoryview(fetched.records or b"")))
-        self.keys.extend([(key, partition.partition) for key in list(keys)[-KEYS_PER_PARTITION:]])
-
-    def warning(self) -> str | None:
-        """Return what to tell the user, or None if librdkafka's default partitioner fits."""
-        keys = set(self.keys)
-        missed = misplaced(zlib.crc32, keys, self.partition_count)
-        if not missed:
-            return None
-        misses = {
-            name: misplaced(key_hash, keys, self.partition_count)
-            for name, key_hash in _OTHER_PARTITIONERS.items()
-        }
-        best = min(misses, key=lambda name: len(misses[name]))
-        by_hand = "find a key's partition with `quorate consume`, and give it with --partition"
-        if not misses[best]:
-            advice = f"Add -X partitioner={best}, which fits all of them"
-        elif misses[best].isdisjoint(missed) or 2 * len(misses[best]) < len(missed):
-            fitting = len(keys) - len(misses[best])
-            advice = (
-                f"-X partitioner={best} fits {fitting} of the {len(keys)}; to be sure, {by_hand}"
-            )
-        else:
-            advice = f"No known partitioner fits, as after partitions were added: {by_hand}"
-        return (
-            f"{len(missed)} of {len(keys)} sampled keys of the compacted topic {self.topic} are in "
-            "other partitions than this command's partitioner chooses, so new values and "
-            f"tombstones would not replace them. {advice}"
-        )
-
-
-def warn_of_partitioner(
-    lines: Iterator[Outgoing], topic: str, target: Target
-) -> Iterator[Outgoing]:
-    """Pass the records on, and check the topic before the default partitioner places a key."""
-    if not any(name in ("partitioner", "topic.partitioner") for name, _ in target.client_settings):
-        for record in lines:
-            is_hashed = record.key is not None and record.partition < 0
-            if is_hashed and (warning := _sample(topic, target).warning()):
-                note(f"quorate: warning: {warning}")
-            yield record
-            if is_hashed:
-                break
-    yield from lines
-
-
-def _sample(topic: str, target: Target) -> KeySample:
-    """Return the keys that can be read: none, if the user may not read."""
-    sample, check = KeySample(topic), f"whether the partitioner fits the keys of {topic}"
-    ask_briefly(target, sample.collect, SAMPLE_S, check)
-    for error in sample.errors:
-        if _note_if_unanswered(connecting.failure(error), f"in all partitions {check}"):
-            break
-    return sample
-
-
-def ask_briefly(
-    target: Target, question: Callable[[Client], Coroutine[Any, Any, T]], limit_s: float, check: str
-) -> T | None:
-    """Return the result of `question`, or None if it fails. Each response may take `limit_s`.
-
-    If a broker does not respond, the user is told that `check`, such as "whether ...", is skipped.
-    """
-    try:
-        with connecting.connected(target) as client:
-            client.retry = NO_RETRY
-            client.timeout_s = step_s(limit_s, target.timeout_s)
-            connecting.complete(connecting.greet(client))
-            return connecting.complete(question(client))
-    except Failed as error:
-        _note_if_unanswered(error, check)
-        return None
-
-
-def _note_if_unanswered(error: Failed, check: str) -> bool:
-    is_unanswered = isinstance(error, TimedOut | Unreachable)
-    if is_unanswered:
-        note(f"quorate: warning: could not check {check}: {error.message}")
-    return is_unanswered
-
-
-async def is_compacted(client: Client, topic: str) -> bool:
-    """Return whether the topic is compacted. A tiered one never is, even if it shows the brokers'
-    default of `compact`."""
-    kind = configs.ConfigOwnerType.TOPIC
-    found = await configs.describe(client, kind, [topic], [_POLICY, _TIERED])
-    settings = {name: each.value or "" for name, each in found.get(topic, {}).items()}
-    return "compact" in settings.get(_POLICY, "") and settings.get(_TIERED) != "true"
+        found = islice(_keys_in(memoryview(fetched.records or b"")), 2 * OFFSETS_PER_READ)
+        keys = list(dict.fromkeys(found))
+        size = 0
+        for key in keys[-KEYS_PER_END:] + keys[:KEYS_PER_END]:
+            if size < KEY_BYTES_PER_READ:
+                self.keys.add((key, partition.partition))
+                size += len(key)
 
 
 def _keys_in(batches: memoryview) -> Iterator[bytes]:
@@ -189,6 +182,6 @@ def _keys_in(batches: memoryview) -> Iterator[bytes]:
             if header.control or not crc_matches(batch, header):
                 continue
             found = iter_records(batch, max_bytes=_BATCH_BYTES_MAX, errors="replace")
-            for record in islice(found, OFFSETS_PER_PARTITION):
-                if record.key and record.value is not None and len(record.key) <= KEY_BYTES_MAX:
+            for record in islice(found, OFFSETS_PER_READ):
+                if record.key and record.value is not None:
                     yield bytes(record.key)

@@ -8,6 +8,7 @@ from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
 from partitions.api.data.deliveries import DelayedDeliveries
+from partitions.api.discovery import metadata
 from partitions.delays.delivery import PartitionDelivery
 from partitions.delays.index import Due, DueIndex, WaitingRecord, log_reader
 from partitions.delays.replicas import DelayPartition
@@ -109,3 +110,10 @@ def deliver_in_the_order_of_offsets(patch: Patch) -> None:
         return pack(self, target, sorted(records, key=attrgetter("offset")), *rest)
 
     patch.setattr(PartitionDelivery, "_pack", unsorted)
+
+
+@mutant()
+def create_ordinary_topics_for_delays(patch: Patch) -> None:
+    """Plant a bug: a request for the missing topic `delay.X` creates an ordinary topic, which never
+    delivers its records to X."""
+    patch.setattr(metadata, "_awaits_delay_topic", lambda services, name: False)

@@ -521,7 +521,9 @@ TOPICS_LIVES: tuple[ConfigDef, ...] = (
     ConfigDef(
         "auto.create.topics.enable",
         boolean(default=True),
-        "Create missing topics when a client asks for them, if the client allows it.",
+        "Create missing topics when a client asks for them, if the client allows it. "
+        "A name that begins with `delay.` is left for a delay topic, except with "
+        "`unsafe.kafka.defaults`.",
         dynamic=True,
     ),
     ConfigDef(

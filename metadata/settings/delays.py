@@ -18,6 +18,8 @@ DELAY_TARGET: Final = "delay.target.topic"
 DELAY_TARGET_ID: Final = "delay.target.id"
 DELAY_DEFAULT: Final = "delay.default.ms"
 DELAY_MAX: Final = "delay.max.ms"
+DELAY_PREFIX: Final = "delay."
+"""By default, a delay topic is named with this prefix and the name of its target topic."""
 _YEAR_MS: Final = 366 * 24 * 3_600_000
 
 DELAYS: Final[tuple[ConfigDef, ...]] = (

@@ -20,6 +20,7 @@ from cli.shared_options import (
     Target,
     check_only_option,
     dry_run_option,
+    moved_keys_option,
     output_option,
     partitions_option,
     target_options,
@@ -390,19 +391,22 @@ def alter(
     type=click.IntRange(min=1, max=100_000),
     help="The new total number of partitions.",
 )
+@moved_keys_option
 @output_option
 @target_options
-def add_partitions(name: str, total: int, output: str, target: Target) -> None:
-    """Add partitions to a topic. They cannot be removed again.
+def add_partitions(
+    name: str, total: int, accepts_moved_keys: bool, output: str, target: Target
+) -> None:
+    """Add partitions to a topic and its delay topics. They cannot be removed again.
 
     Records with the same key may go to another partition than before. Clients see new partitions
     when they next refresh their metadata (metadata.max.age.ms, five minutes by default).
     """
     from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.topics import grow
+    from partitions.tools.admin.growth import grow
 
-    run(target, grow, name, total)
-    rows = [{"topic": name, "partitions": total}]
+    grown = run(target, grow, name, total, accepts_moved_keys=accepts_moved_keys)
+    rows = [{"topic": each, "partitions": total} for each in grown]
     emit_rows(output, rows, {"topic": "TOPIC", "partitions": "PARTITIONS"})
 
 

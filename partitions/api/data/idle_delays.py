@@ -1,8 +1,8 @@
 """Detects producers that request delayed delivery from an ordinary topic, which cannot provide it.
 
 A delay topic, usually named `delay.X`, holds each record for the delay in its header, and then
-delivers it to the topic X. If a producer has auto-created `delay.X`, it is an ordinary topic, and
-its records never reach X.
+delivers it to the topic X. If somebody has created `delay.X` as an ordinary topic, its records
+never reach X.
 """
 
 from __future__ import annotations
@@ -19,7 +19,6 @@ from raftlog.logs import get_logger
 
 log = get_logger()
 
-DELAY_PREFIX: Final = "delay."
 TOPICS_MAX: Final = 100
 LOOKS_PER_SECOND: Final = 20
 LOOKED_BYTES: Final = 2 * 1024 * 1024

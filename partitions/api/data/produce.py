@@ -26,8 +26,8 @@ from functools import partial
 
 from metadata.cluster.image import Topic
 from metadata.settings import TopicConfig
+from metadata.settings.delays import DELAY_PREFIX
 from metadata.settings.kinds import DELAY_TOPIC, OPENING, PartitionWriter
-from partitions.api.data.idle_delays import DELAY_PREFIX
 from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import RecordChecks, RecordsRefused
 from partitions.api.data.services import DataServices

@@ -25,6 +25,7 @@ from metadata.cluster.decisions.balance import has_majority
 from metadata.cluster.decisions.topics import name_fault
 from metadata.cluster.image import BrokerImage, MetadataImage, Partition, Topic
 from metadata.cluster.leaders import Leader
+from metadata.settings.delays import DELAY_PREFIX
 from partitions.api.discovery.leader_guesses import LeaderGuesses
 from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.authorization import NOT_ASKED
@@ -330,6 +331,7 @@ def _to_create(
     named = [w.name for w in wanted if w.name is not None and not any(w.topic_id)]
     names = [name for name in named if image.topic(name) is None]
     possible = [n for n in dict.fromkeys(names) if n not in INTERNAL_TOPICS and not name_fault(n)]
+    possible = [n for n in possible if not _awaits_delay_topic(services, n)]
     if not possible:
         return Missing()
     known = [
@@ -343,6 +345,16 @@ def _to_create(
         n for n in known if services.access.may_access(context, Operation.CREATE, topic_resource(n))
     ]
     return Missing(allowed[:AUTO_CREATE_MAX], frozenset(known).difference(allowed))
+
+
+def _awaits_delay_topic(services: DiscoveryServices, name: str) -> bool:
+    """Return whether a missing topic is named like a delay topic, and so is not created: an
+    ordinary topic would acknowledge delayed records, and never deliver them."""
+    if not name.startswith(DELAY_PREFIX) or services.settings.creates_delay_names:
+        return False
+    reason = "it is named like a delay topic: use `quorate delay create` or `quorate topic create`"
+    services.auto_creation.decline(name, reason)
+    return True
 
 
 def _asked_topics(context: RequestContext, request: schema.MetadataRequest) -> list[_Wanted] | None:

@@ -45,6 +45,8 @@ class ApiSettings:
         """Read the cached settings again. Call this whenever dynamic settings have changed."""
         live = self._live
         self.auto_create_topics = live.switch("auto.create.topics.enable")
+        self.creates_delay_names = live.switch("unsafe.kafka.defaults")
+        """Whether automatic creation also makes topics that are named like delay topics."""
         self.reuses_topic_names = live.switch("unsafe.reuse.topic.names")
         self.delete_topics = live.switch("delete.topic.enable")
         self.schemas_topic = live.text("schema.registry.topic")

@@ -109,6 +109,11 @@ class TopicCreation:
         arguments = {"items": topics, "validate_only": False}
         self._calls.controller.call(CREATE_TOPICS, arguments, replied)
 
+    def decline(self, topic: str, reason: str) -> None:
+        """Log that a topic is not created automatically."""
+        outcome = ItemOutcome(ErrorCode.INVALID_TOPIC_EXCEPTION, reason)
+        self._log(topic, outcome, self._calls.reactor.now_us())
+
     def _log(self, topic: str, outcome: ItemOutcome | ControllerReply, now_us: int) -> None:
         """Log why a topic could not be created. The same error code is logged again only after
         `REPEAT_US`, because every client request may cause it anew."""

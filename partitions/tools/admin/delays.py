@@ -9,7 +9,7 @@ from typing import Final, NamedTuple, TypedDict
 from metadata.cluster.acls import AclOperation
 from metadata.input.partition_names import shortened
 from metadata.input.text import hint
-from metadata.settings.delays import DELAY_MAX, DELAY_TARGET, DELAY_TARGET_ID
+from metadata.settings.delays import DELAY_MAX, DELAY_PREFIX, DELAY_TARGET, DELAY_TARGET_ID
 from partitions import wire
 from partitions.client import (
     ALL_ERRORS,
@@ -28,8 +28,6 @@ from partitions.tools.admin.topic_partitions import require_not_hidden, why_unli
 from partitions.tools.errors import AlreadyExists, Denied, Failed, NotFound
 from partitions.tools.notices import note
 
-DELAY_PREFIX: Final = "delay."
-"""By default, a delay topic is named with this prefix and the name of its target topic."""
 TOPICS_PER_REQUEST: Final = 500
 LEADERS: Final = "the leaders of its partitions"
 """When a request about a delay topic takes long, a message tells the user which brokers have to

@@ -1,15 +1,16 @@
-"""Describes, creates, deletes, grows and trims topics, for the commands of `quorate topic`."""
+"""Describes, creates, deletes and trims topics, for the commands of `quorate topic`."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import NotRequired, TypedDict
+from typing import Final, NotRequired, TypedDict
 
 from metadata.cluster.acls import AclOperation
 from partitions import wire
 from partitions.client import ALL_ERRORS, ANY, Address, Client, ClientError, TopicPartition, topics
 from partitions.client.configs import ConfigOwnerType, given_to_each, readable
+from partitions.client.errors import unless_lacking
 from partitions.client.offsets import EARLIEST, LATEST, list_offsets
 from partitions.errors import ErrorCode, KafkaError
 from partitions.tools.admin import configs, log_dirs
@@ -25,6 +26,8 @@ from partitions.tools.errors import ClusterUnavailable, Failed
 from partitions.tools.notices import note
 from partitions.tools.target import step_s
 
+_POLICY: Final = "cleanup.policy"
+_TIERED: Final = "remote.storage.enable"
 _MAY_BE_KEPT = (
     "quorate: brokers may refuse to delete {}, for its schemas: to tell takes the permission "
     "DESCRIBE_CONFIGS on the cluster and on the topic"
@@ -282,10 +285,14 @@ def _named(names: Sequence[str]) -> str:
     return f"topic {names[0]!r}" if len(names) == 1 else f"{len(names)} topics"
 
 
-async def grow(client: Client, name: str, total: int) -> None:
-    """Add partitions to a topic until it has `total`."""
-    with doing(f"adding partitions to topic {name!r}"):
-        await topics.grow(client, name, total)
+async def is_compacted(client: Client, topic: str) -> bool:
+    """Return whether the topic is known to be compacted. A tiered one never is, even if it shows
+    the brokers' default of `compact`."""
+    found = await unless_lacking(
+        readable(client, ConfigOwnerType.TOPIC, [topic], [_POLICY, _TIERED])
+    )
+    settings = {name: each.value or "" for name, each in (found or {}).get(topic, {}).items()}
+    return "compact" in settings.get(_POLICY, "") and settings.get(_TIERED) != "true"
 
 
 async def trim(

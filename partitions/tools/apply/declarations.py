@@ -59,6 +59,8 @@ class Declarations(NamedTuple):
     groups: list[DeclaredSettings]
     topics: list[DeclaredTopic]
     schemas: list[DeclaredSchema]
+    accepts_moved_keys: bool = False
+    """Whether the user lets compacted topics grow although they have records."""
 
     def with_at_most(self, replicas: int) -> Declarations:
         """Return a copy in which every declared topic's replication factor is lowered to at most

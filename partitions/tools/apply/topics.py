@@ -15,7 +15,7 @@ from metadata.settings.table import group_definition, topic_definition
 from partitions.client import ANY, Client, ClientError, topics
 from partitions.client.configs import ConfigOwnerType
 from partitions.errors import ErrorCode
-from partitions.tools.admin import configs, delays, two_replicas
+from partitions.tools.admin import configs, delays, growth, two_replicas
 from partitions.tools.admin.cluster_description import levels
 from partitions.tools.admin.configs import GROUP, TOPIC, ConfigOwner
 from partitions.tools.admin.connecting import complete
@@ -73,8 +73,12 @@ class TopicComparison:
         self._own |= self._settings(TOPIC, [x for x in declared.topics if x.name in self._present])
         delay_topics = [each.name for each in declared.topics if each.target]
         self._levels = complete(levels(client)) if delay_topics else None
-        found = complete(delays.search(client, delay_topics)).found if delay_topics else []
+        existing = [each for each in declared.topics if each.name in self._counts]
+        likely = delay_topics + [x.name for x in existing if x.partitions > self._counts[x.name]]
+        found = complete(delays.search(client, likely)).found if likely else []
         self._delay_topics = {each.name: each for each in found}
+        named = set(delay_topics)
+        self._undeclared = [each for each in found if each.name not in named]
 
     def steps(self) -> Iterator[ApplyStep]:
         """Yield the changes that make the cluster's groups and topics match the declared ones.
@@ -230,13 +234,29 @@ class TopicComparison:
             # A delay topic is refused for as long as its target has fewer partitions.
             must_wait = topic.target and len(self._present.get(topic.target, ())) < count
             if must_wait or await self._grow(name, count, validate_only=True):
+                if not self._declared.accepts_moved_keys:
+                    await growth.require_no_moved_keys(self._client, name, len(present))
                 steps.append(ApplyStep(topic.location, [row], partial(self._grow, name, count)))
+                steps += await self._growing_delay_topics(topic, count)
         elif 1 < count < len(present):
             steps.append(_staying(topic, "partitions", len(present), count, "none can be removed"))
         factor = min((len(each.replica_nodes) for each in present), default=-1)
         if topic.replication_factor not in (-1, factor):
             why = "`quorate topic reassign` changes that"
             steps.append(_staying(topic, "replicas", factor, topic.replication_factor, why))
+        return steps
+
+    async def _growing_delay_topics(self, topic: DeclaredTopic, count: int) -> list[ApplyStep]:
+        """Return the steps that grow the topic's delay topics which the file does not declare."""
+        steps = []
+        for each in await growth.delay_topics_behind(
+            self._client, self._undeclared, topic.name, count
+        ):
+            self._counts[each.name] = count
+            row = Difference(
+                "topic", each.name, "grow", "partitions", str(each.partitions), str(count)
+            )
+            steps.append(ApplyStep(topic.location, [row], partial(self._grow, each.name, count)))
         return steps
 
     async def _altering(self, owner: ConfigOwner, wanted: DeclaredSettings) -> list[ApplyStep]:

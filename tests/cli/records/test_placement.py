@@ -1,4 +1,4 @@
-"""`produce` warns if a compacted topic's keys were placed by another partitioner."""
+"""`produce` follows the partitioner that has placed a compacted topic's keys."""
 
 from __future__ import annotations
 
@@ -10,78 +10,110 @@ from confluent_kafka import Producer
 from cli.records import placement
 from cli.records.parsing import Outgoing
 from cli.records.partitioners import fnv1a, murmur2
-from partitions.client import ClientError, FailureStage, TopicPartition, records, topics
-from partitions.errors import ErrorCode
+from metadata.cluster.acls import AclOperation
+from partitions.client import ClientError, FailureStage, TopicPartition, authorized, records, topics
 from partitions.records import Record, build_batch
+from partitions.tools.errors import Denied, Failed, TimedOut
 from partitions.tools.target import Target
 from tests.cli.simulated_groups import Broker
 
 KEYS = [b"customer-%d" % n for n in range(24)]
-TOMBSTONE = Outgoing(b"k", None)
+TOMBSTONES = [Outgoing(key, None) for key in KEYS]
+UNCHANGED = [-1] * len(KEYS)
 
 
 @pytest.fixture
-def warning(quiet, monkeypatch, capfd):
-    broker = Broker(monkeypatch)
-
-    def run(key_hash, policy="compact", line=TOMBSTONE, settings=()):
-        broker.run(topics.create(broker.client, "users", 3, 1, {"cleanup.policy": policy}))
-        written = [(key_hash(key), Record(key=key, value=b"v")) for key in KEYS]
-        for hashed, record in [*written, (key_hash(b"k") + 1, Record(key=b"k"))]:
-            batch = bytes(build_batch([record], base_timestamp=1))
-            partition = TopicPartition("users", hashed % 3)
-            broker.run(records.produce(broker.client, partition, batch, idempotent=True))
-        target = Target(tuple(broker.cluster.bootstrap), 60, settings)
-        lines = placement.warn_of_partitioner(iter([line] * 3), "users", target)
-        assert next(lines) == line
-        before_writing = capfd.readouterr().err
-        assert (list(lines), capfd.readouterr().err) == ([line] * 2, "")
-        return before_writing
-
-    return run
+def broker(quiet, monkeypatch):
+    return Broker(monkeypatch)
 
 
-@pytest.mark.parametrize(
-    "key_hash, advice",
-    [
-        (murmur2, "Add -X partitioner=murmur2_random"),
-        (fnv1a, "Add -X partitioner=fnv1a_random"),
-        (lambda key: (murmur2 if key in KEYS[:12] else crc32)(key), "murmur2_random fits"),
-        (lambda key: crc32(key) % 2, "No known partitioner fits"),
-    ],
-)
-def test_the_warning_names_the_option_that_fits(warning, key_hash, advice):
-    assert advice in warning(key_hash, "compact,delete")
+def write(broker, placed, value=b"v"):
+    for number in range(3):
+        own = [key for key, hashed in placed if hashed % 3 == number]
+        if some := [Record(n, key=key, value=value) for n, key in enumerate(own)]:
+            batch, partition = build_batch(some, base_timestamp=1), TopicPartition("users", number)
+            broker.run(records.produce(broker.client, partition, bytes(batch), idempotent=True))
 
 
-@pytest.mark.parametrize(
-    "options",
-    [
-        {"key_hash": crc32},
-        {"policy": "delete"},
-        {"line": TOMBSTONE._replace(partition=1)},
-        {"settings": (("partitioner", "consistent"),)},
-    ],
-)
-def test_no_warning_without_a_cause_or_against_a_choice(warning, options):
-    assert not warning(**{"key_hash": murmur2} | options)
+def fill(broker, key_hash, policy="compact"):
+    broker.run(topics.create(broker.client, "users", 3, 1, {"cleanup.policy": policy}))
+    write(broker, [(key, key_hash(key)) for key in KEYS])
+    write(broker, [(b"stray", key_hash(b"stray") + 1)], None)
 
 
-def test_a_user_who_may_not_read_can_produce(warning, monkeypatch):
-    async def denied(*_):
-        raise ClientError.of(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-
-    monkeypatch.setattr(records, "fetch", denied)
-    assert not warning(murmur2)
+def partitions(broker, lines=TOMBSTONES, settings=(), topic="users", count=3):
+    target = Target(tuple(broker.cluster.bootstrap), 60, settings)
+    return [each.partition for each in placement.placed(iter(lines), topic, count, target)]
 
 
-@pytest.mark.parametrize("module, name", [(placement, "is_compacted"), (records, "fetch")])
-def test_a_check_that_gets_no_response_says_so(warning, monkeypatch, module, name):
-    async def silent(*_):
-        raise ClientError("no response within 1 s", FailureStage.NO_RESPONSE)
+def lacking(monkeypatch, operation):
+    monkeypatch.setattr(authorized, "_allows", lambda _, wanted: wanted is not operation)
 
-    monkeypatch.setattr(module, name, silent)
-    assert warning(murmur2).count("could not check") == 1
+
+@pytest.mark.parametrize("key_hash", [murmur2, fnv1a])
+def test_keys_follow_the_partitioner_of_the_records(broker, key_hash):
+    fill(broker, key_hash, "compact,delete")
+    chosen = [Outgoing(None, b"v"), Outgoing(b"k", None, partition=2)]
+    hashed = [key_hash(key) % 3 for key in KEYS]
+    assert partitions(broker, [*chosen, *TOMBSTONES, *chosen]) == [-1, 2, *hashed, -1, 2]
+
+
+@pytest.mark.parametrize("key_hash, policy", [(crc32, "compact"), (murmur2, "delete")])
+def test_librdkafka_places_the_keys_otherwise(broker, key_hash, policy):
+    fill(broker, key_hash, policy)
+    assert partitions(broker) == UNCHANGED
+
+
+def test_old_keys_show_that_partitions_were_added_and_a_choice_holds(broker):
+    fill(broker, lambda key: murmur2(key) % 2)
+    for start in range(0, 1500, 300):
+        write(
+            broker, [(key, murmur2(key)) for key in map(b"%d".__mod__, range(start, start + 300))]
+        )
+    with pytest.raises(Failed, match="no known partitioner"):
+        partitions(broker, TOMBSTONES[:1])
+    assert partitions(broker, settings=(("partitioner", "consistent"),)) == UNCHANGED
+    assert partitions(broker, [Outgoing(b"k", None, partition=1)]) == [1]
+
+
+def test_a_delay_topic_follows_its_target(broker):
+    fill(broker, murmur2)
+    for name, count in (("later", 3), ("small", 2)):
+        broker.run(topics.create(broker.client, name, count, 1, {"delay.target.topic": "users"}))
+    assert partitions(broker, topic="later") == [murmur2(key) % 3 for key in KEYS]
+    with pytest.raises(Failed, match="add-partitions users --total 3"):
+        partitions(broker, topic="small", count=2)
+
+
+def test_a_user_who_may_not_read_the_records_has_to_choose(broker, monkeypatch):
+    fill(broker, murmur2)
+    lacking(monkeypatch, AclOperation.READ)
+    with pytest.raises(Denied, match="partitioner="):
+        partitions(broker)
+
+
+def test_a_user_who_may_not_read_the_settings_follows_and_is_not_refused(broker, monkeypatch):
+    fill(broker, murmur2)
+    lacking(monkeypatch, AclOperation.DESCRIBE_CONFIGS)
+    assert partitions(broker) == [murmur2(key) % 3 for key in KEYS]
+    write(broker, [(key, crc32(key)) for key in KEYS])
+    assert partitions(broker) == UNCHANGED
+
+
+def test_one_readable_partition_is_enough_and_none_is_an_error(broker, monkeypatch):
+    fill(broker, murmur2)
+    fetch, silent = records.fetch, {0, 1}
+
+    async def failing(client, partition, offset):
+        if partition.partition in silent:
+            raise ClientError("no response within 1 s", FailureStage.NO_RESPONSE)
+        return await fetch(client, partition, offset)
+
+    monkeypatch.setattr(records, "fetch", failing)
+    assert partitions(broker) == [murmur2(key) % 3 for key in KEYS]
+    silent.add(2)
+    with pytest.raises(TimedOut, match="reading the keys of users"):
+        partitions(broker)
 
 
 @pytest.mark.parametrize(

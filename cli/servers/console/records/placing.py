@@ -11,10 +11,9 @@ from typing import Final, NamedTuple
 
 import trio
 
-from cli.records.partitioners import misplaced
+from cli.records.partitioners import PARTITIONERS, Fit, best_fit
 from cli.servers.console.records.chunks import FoundRecord, SearchCriteria
 from cli.servers.console.records.scan import RecordScan, ScanSpan
-from cli.servers.console.records.sending import PARTITIONERS
 from cli.servers.console.routes import ViewRefused
 from partitions.records import Record
 
@@ -50,20 +49,23 @@ async def place(
     spans: Mapping[int, ScanSpan],
     scan: MakeScan,
     recent: Iterable[FoundRecord],
+    *,
+    is_compacted: bool,
 ) -> Placed:
     """Choose the partition for a new record with this key: the partition that already has records
     with the key.
 
     For a new key, use the partitioner that best explains where the sample records in `recent` are.
     `count` is the topic's number of partitions, and `spans` has the offset range of each readable
-    one. Raises ViewRefused if the key has records in several partitions.
+    one. Raises ViewRefused if the key has records in several partitions, or if it is not found in a
+    compacted topic that no partitioner fits.
     """
-    hashed = await trio.to_thread.run_sync(_likeliest_first, key, count, recent)
+    fit, hashed = await trio.to_thread.run_sync(_hashed, key, count, recent)
     holders: list[int] = []
     searched = 0
     with trio.move_on_after(SEARCH_S):
         # Time may run out, so the partitions that the known partitioners choose are searched first.
-        for number in dict.fromkeys([*hashed.values(), *spans]):
+        for number in dict.fromkeys([hashed[fit.name], *hashed.values(), *spans]):
             if number in spans:
                 own = scan({number: spans[number]}, SearchCriteria(WithKey(key), backward=True))
                 while own.spans[number].size and not own.failures and number not in holders:
@@ -78,18 +80,25 @@ async def place(
         )
     if holders:
         return Placed(holders[0], "The key's other records are there.")
-    name, number = next(iter(hashed.items()))
+    if is_compacted and fit.missed:
+        raise ViewRefused(
+            "Nothing was sent: the key was not found, and no known partitioner has placed all keys "
+            "of this compacted topic. Choose a partition or a partitioner.",
+            409,
+        )
     found = (
         "The key is new" if searched == count else "Not all records could be searched for the key"
     )
-    return Placed(number, f"{found}, so {name} has placed it.")
+    return Placed(hashed[fit.name], f"{found}, so {fit.name} has placed it.")
 
 
-def _likeliest_first(key: bytes, count: int, recent: Iterable[FoundRecord]) -> dict[str, int]:
-    """Return the key's partition under each partitioner, the best fit for `recent` first."""
-    known = [(each.key.data, each.partition) for each in recent if each.key and each.key.is_whole]
-
-    def misses(name: str) -> int:
-        return len(misplaced(PARTITIONERS[name], known, count))
-
-    return {name: PARTITIONERS[name](key) % count for name in sorted(PARTITIONERS, key=misses)}
+def _hashed(key: bytes, count: int, recent: Iterable[FoundRecord]) -> tuple[Fit, dict[str, int]]:
+    """Return the partitioner that fits `recent` best, and the key's partition under each one.
+    Tombstones do not count: they may have missed their keys."""
+    known = [
+        (each.key.data, each.partition)
+        for each in recent
+        if each.key and each.key.data and each.key.is_whole and each.value is not None
+    ]
+    hashed = {name: key_hash(key) % count for name, key_hash in PARTITIONERS.items()}
+    return best_fit(known, count), hashed

@@ -13,6 +13,7 @@ from starlette.datastructures import QueryParams
 
 from cli.records import readable
 from cli.records.filters import RecordFilter
+from cli.records.partitioners import PARTITIONERS
 from cli.servers.console.records import placing, schemas, sending
 from cli.servers.console.records.chunks import FoundRecord, SearchCriteria
 from cli.servers.console.records.scan import ScanSpan
@@ -23,7 +24,8 @@ from cli.servers.console.views.topics import partitions_of
 from cli.servers.console.visit import Visit
 from partitions.client import TopicPartition
 from partitions.records import Record
-from partitions.tools.admin.subjects import final_topic
+from partitions.tools.admin.subjects import follow
+from partitions.tools.admin.topics import is_compacted
 
 ENCODINGS: Final[Mapping[str, Callable[[str], bytes]]] = {
     "text": lambda text: text.replace("\r\n", "\n").encode(),  # forms have CRLF
@@ -50,9 +52,9 @@ async def send(visit: Visit, topic: str) -> Done:
     """Send one record. An empty key is null, and so is the value of a `tombstone`."""
     count = len(await partitions_of(visit, topic))
     headers = tuple((name, text.encode()) for name, text in forms.pairs(visit, "headers"))
-    partitioner = forms.choice(visit, "partitioner", (AUTO, *sending.PARTITIONERS))
+    partitioner = forms.choice(visit, "partitioner", (AUTO, *PARTITIONERS))
     # A delay topic's records must be like its target's.
-    model = await final_topic(visit.client, topic)
+    model, may_ask = await follow(visit.client, topic)
     search = await _look(visit, model if model in await visit.topics() else topic)
     spans = {n: ScanSpan(search.firsts[n], end) for n, end in search.ends.items() if n < count}
     recent = await search.scan(spans, SearchCriteria(RecordFilter(), backward=True)).step(
@@ -74,10 +76,13 @@ async def send(visit: Visit, topic: str) -> Done:
     elif key is None or count == 1:
         number = random.randrange(count)
     elif partitioner == AUTO:
-        number, remark = await placing.place(key, count, spans, search.scan, recent)
+        compacts = may_ask and await is_compacted(visit.client, model)
+        number, remark = await placing.place(
+            key, count, spans, search.scan, recent, is_compacted=compacts
+        )
         remarks.append(remark)
     else:
-        number = await trio.to_thread.run_sync(sending.PARTITIONERS[partitioner], key) % count
+        number = await trio.to_thread.run_sync(PARTITIONERS[partitioner], key) % count
     one = Record(key=key, value=value, headers=headers)
     offset = await sending.send(visit.client, TopicPartition(topic, number), [one])
     text = " ".join([f"The record is at offset {offset} of partition {number}.", *remarks])

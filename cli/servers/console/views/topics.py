@@ -21,7 +21,7 @@ from partitions.client import ALL_ERRORS, Client, ClientError, TopicPartition, t
 from partitions.client.configs import describe
 from partitions.client.offsets import EARLIEST, LATEST, list_offsets
 from partitions.errors import ErrorCode
-from partitions.tools.admin import configs, log_dirs, two_replicas
+from partitions.tools.admin import configs, growth, log_dirs, two_replicas
 from partitions.tools.admin.configs import TOPIC, ConfigOwner, SettingChange, plain_value
 from partitions.tools.admin.connecting import told
 from partitions.tools.admin.tiering.states import states, tiered
@@ -382,9 +382,10 @@ async def change(visit: Visit, topic: str) -> Done:
 
 @routes.action("/topics/{topic}/partitions")
 async def grow(visit: Visit, topic: str) -> Done:
-    """Add partitions to a topic until it has the form's `total`."""
+    """Add partitions to a topic and its delay topics until they have the form's `total`."""
     total = forms.whole(visit.text("total"), "The number of partitions", 1, PARTITIONS_MAX)
-    await topics.grow(visit.client, topic, total)
+    accepts = visit.flag("accept_moved_keys")
+    await growth.grow(visit.client, topic, total, accepts_moved_keys=accepts)
     return Done(f"Topic {topic} has {counted(total, 'partition')}.", url("/topics/{}", topic))
 
 

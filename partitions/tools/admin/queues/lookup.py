@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from metadata.cluster.acls import AclOperation
 from metadata.input.partition_names import shortened
 from metadata.settings import ConfigSource
+from metadata.settings.delays import DELAY_PREFIX
 from partitions.client import Client, ClientError, authorized, configs, results
 from partitions.client.groups import progress
 from partitions.client.groups.descriptions import (
@@ -22,7 +23,6 @@ from partitions.client.groups.descriptions import (
 )
 from partitions.errors import ErrorCode
 from partitions.tools.admin.cluster_description import levels
-from partitions.tools.admin.delays import DELAY_PREFIX
 from partitions.tools.admin.topic_partitions import (
     creation_advice,
     hidden,

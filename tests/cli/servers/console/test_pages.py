@@ -229,6 +229,16 @@ async def test_a_key_goes_to_its_records_and_a_new_one_where_its_producers_would
     assert "partitions 0, 1" in await refused(tab, RECORDS, key=keys[0], tombstone="1")
 
 
+async def test_a_compacted_topic_takes_no_guess_and_grows_only_with_consent(tab):
+    await done(tab, "/topics/t/settings", name="cleanup.policy", value="compact")
+    for n in range(12):
+        await write(tab.client, "t", Record(key=b"k%d" % n, value=b"1"), partition=0)
+    assert "of partition 0." in await done(tab, RECORDS, key="k1", tombstone="1")
+    assert "no known partitioner" in await refused(tab, RECORDS, key="new", value="1")
+    assert "is compacted" in await refused(tab, "/topics/t/partitions", total="3")
+    await done(tab, "/topics/t/partitions", total="3", accept_moved_keys="1")
+
+
 async def test_a_number_is_sent_like_the_others(tab):
     await write(tab.client, "t", Record(key=(42).to_bytes(8), value=b"7"))
     assert "offset 1 of partition 0" in await done(tab, RECORDS, key="42", value="8")

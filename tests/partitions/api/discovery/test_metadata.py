@@ -16,6 +16,7 @@ from partitions.errors import ErrorCode
 from partitions.security import CLUSTER, Operation
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import Denying, FakeServices, broker
+from tests.partitions.sim.stories import assert_catches
 
 M = wire.metadata
 
@@ -234,6 +235,25 @@ def test_a_reused_name_is_never_unknown_while_its_topic_is_created(services: Fak
     assert errors(client.ask(3, 9, about("new", auto=False))) == [("new", UNKNOWN)]
     answer = client.ask(3, 9, about("new", auto=True))
     assert errors(answer) == [("new", ErrorCode.LEADER_NOT_AVAILABLE)]
+
+
+def test_a_name_of_a_delay_topic_is_not_created(services: FakeServices) -> None:
+    services.add_topic("delay.old")
+    question = about("delay.t", "delay.old", "delayed", auto=True)
+    with capture_logs() as lines:
+        answers = [errors(Client(services).ask(3, 9, question)) for _ in range(2)]
+    ((_, arguments, _),) = services.calls
+    assert [item["name"] for item in arguments["items"]] == ["delayed"], "swallows delayed records"
+    assert answers[1] == [("delay.t", UNKNOWN), ("delay.old", 0), ("delayed", UNKNOWN)]
+    assert [line["topic"] for line in lines if "reason" in line] == ["delay.t"]
+    services.settings.creates_delay_names = True
+    Client(services).ask(3, 9, question)
+    assert [item["name"] for item in services.calls[1][1]["items"]] == ["delay.t"]
+
+
+def test_the_mutant_that_creates_it_is_caught(services: FakeServices) -> None:
+    story = test_a_name_of_a_delay_topic_is_not_created
+    assert_catches("create-ordinary-topics-for-delays", "swallows", story, services)
 
 
 def test_creation_can_be_off(services: FakeServices) -> None:
