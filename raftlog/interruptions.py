@@ -12,11 +12,19 @@ raise in turn: even `isinstance` does, for example with a dead `weakref.proxy`.
 from __future__ import annotations
 
 import _signal  # type: ignore[import-not-found]
-from inspect import CO_OPTIMIZED, getargvalues
+import re
+from dis import get_instructions
+from functools import partial
+from inspect import CO_OPTIMIZED, getargvalues, getattr_static
 from itertools import islice, pairwise
+from threading import get_ident, main_thread
 from traceback import walk_tb
-from types import FrameType, FunctionType, MethodType
-from typing import Any
+from types import BuiltinFunctionType, CodeType, FrameType, FunctionType, MethodType
+from typing import Any, Final
+
+_FRAME_SOURCES: Final = frozenset(["_getframe", "currentframe", "f_back", "frame", "tb_frame"])
+"""The functions and attributes by which code gets its own frame, and so can pass that on."""
+_TRACE_EVENTS: Final = ("call", "line", "return", "exception", "opcode")
 
 
 def is_interruption(error: BaseException) -> bool:
@@ -86,32 +94,65 @@ def _is_from_handler(error: BaseException) -> bool:
 def _is_handler(frame: FrameType) -> bool:
     """Return whether Python has called the function of `frame` to interrupt its caller.
 
-    Python passes a handler the signal's number and the interrupted frame. These arguments also give
-    away a handler that has uninstalled itself, or is wrapped, and they tell its run from an
-    ordinary call of the same function. A debugger's trace function, which interrupts in the same
-    way, gets that frame and the name of an event.
+    Python passes a handler the signal's number and the interrupted frame, but any function may have
+    such arguments. So they count only if the function is installed, if it uses `signal` itself,
+    or if its caller does not look up frames, and so has none to pass.
     """
-    if not frame.f_code.co_flags & CO_OPTIMIZED:
-        return False  # The body of a class or module, whose variables may be in any mapping.
+    code, caller = frame.f_code, frame.f_back
+    if caller is None or not code.co_flags & CO_OPTIMIZED:
+        return False  # The variables of a class or module may be in any mapping.
+    is_main_thread = get_ident() == main_thread().ident
+    is_installed = is_main_thread and _is_installed(code)
+    arguments = _arguments(frame)
+    if not any(value is caller for _, value in arguments):
+        # This is an ordinary call, unless the handler has overwritten the frame.
+        return is_installed and not _assigned_names(code).isdisjoint(name for name, _ in arguments)
+    if is_installed:
+        return True
+    may_have_uninstalled_itself = "signal" in code.co_names
+    if _FRAME_SOURCES.intersection(caller.f_code.co_names) and not may_have_uninstalled_itself:
+        return False
+    assigned = _assigned_names(code)
+    for (first_name, first), (second_name, second) in pairwise(arguments):
+        if second is caller and (type(first) is int or first_name in assigned):
+            return is_main_thread and second_name not in assigned
+        if first is caller and type(second) is str:  # A debugger interrupts in the same way.
+            return second in _TRACE_EVENTS
+    return False
+
+
+def _arguments(frame: FrameType) -> list[tuple[str, object]]:
+    """Return the names and current values of the arguments, with each item of `*args`."""
     names, starred, _, variables = getargvalues(frame)
-    arguments = [variables.get(name) for name in names]
-    if starred is not None and type(variables.get(starred)) is tuple:
-        arguments += variables[starred]
-    for first, second in pairwise(arguments):
-        if type(second) is FrameType and type(first) is int:
-            if second is frame.f_back or _is_installed(frame):
-                return True
-        elif type(first) is FrameType and first is frame.f_back and type(second) is str:
-            return second in ("call", "line", "return", "exception", "opcode")
-    # A handler may have deleted its unused arguments.
-    has_deleted = any(name not in variables for name in [*names, starred] if name is not None)
-    return has_deleted and _is_installed(frame)
+    arguments = [(name, variables.get(name)) for name in names]
+    if starred is not None:
+        rest = variables.get(starred)
+        items = rest if type(rest) is tuple and rest else [None]
+        arguments += [(starred, item) for item in items]
+    return arguments
 
 
-def _is_installed(frame: FrameType) -> bool:
+def _assigned_names(code: CodeType) -> set[str]:
+    """Return the local variables that `code` assigns or deletes anywhere."""
+    names = set()
+    for instruction in get_instructions(code):
+        # Since Python 3.13, one instruction may do two things, as STORE_FAST_LOAD_FAST does.
+        operations = re.findall("[A-Z]+_(?:FAST|DEREF)", instruction.opname)
+        operands = instruction.argval if len(operations) > 1 else [instruction.argval]
+        for operation, name in zip(operations, operands, strict=False):
+            if operation.startswith(("STORE", "DELETE")):
+                names.add(name)
+    return names
+
+
+def _is_installed(code: CodeType) -> bool:
     # `signal.getsignal` would call the handler's `__hash__`, `__eq__` and `__repr__`.
-    for handler in map(_signal.getsignal, _signal.valid_signals()):
-        function = handler.__func__ if type(handler) is MethodType else handler
-        if type(function) is FunctionType and function.__code__ is frame.f_code:
+    for handler in filter(callable, map(_signal.getsignal, range(1, _signal.NSIG))):
+        function: Any = handler.func if type(handler) is partial else handler
+        if type(function) is MethodType:
+            function = function.__func__
+        if type(function) not in (FunctionType, BuiltinFunctionType):
+            function = getattr_static(type(function), "__call__")
+        if type(function) is FunctionType and function.__code__ is code:
             return True
     return False

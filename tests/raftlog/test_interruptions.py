@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import signal
 import sys
 import weakref
@@ -72,6 +73,78 @@ def test_an_installed_handler_is_recognized_without_its_arguments_and_not_when_i
         assert not is_interruption(caught(plain, signal.SIGUSR1.value, None))
     finally:
         signal.signal(signal.SIGUSR1, before)
+
+
+def names_its_signal(number, frame):
+    number = signal.Signals(number).name
+    raise TimeLimit(number)
+
+
+def overwrites_both(number, frame):
+    number, frame = str(number), frame.f_back
+    raise TimeLimit(number, frame)
+
+
+def uninstalls_and_names(number, frame):
+    number = signal.Signals(number)
+    signal.signal(number, signal.SIG_IGN)
+    raise TimeLimit
+
+
+def uninstalls_through_a_helper(number, frame):
+    caught(uninstalls_itself, number, None)
+    raise TimeLimit
+
+
+def decorated(handler):
+    def wrapper(*arguments):
+        handler(*arguments)
+
+    return wrapper
+
+
+@pytest.mark.parametrize("wrap", [lambda handler: handler, partial, decorated])
+@pytest.mark.parametrize(
+    "handler",
+    [names_its_signal, overwrites_both, uninstalls_and_names, uninstalls_through_a_helper],
+)
+def test_a_handler_may_be_wrapped_uninstall_itself_and_reassign_its_arguments(handler, wrap):
+    before = signal.signal(signal.SIGUSR1, wrap(handler))
+    try:
+        assert is_interruption(caught(signal.raise_signal, signal.SIGUSR1))
+    finally:
+        signal.signal(signal.SIGUSR1, before)
+
+
+def test_a_debugger_interrupts_as_a_handler_does():
+    class Debugger:
+        def trace(self, frame, event, argument):
+            raise TimeLimit
+
+    def debug():
+        sys.settrace(Debugger().trace)
+        decorated(plain)
+
+    assert is_interruption(caught(debug))
+
+
+def finds_its_caller(number, frame=None):
+    frame = frame or sys._getframe(1)
+    raise ValueError(number, frame)
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda: plain(2, sys._getframe()),
+        lambda: starred(2, inspect.currentframe()),
+        lambda: plain(2, inspect.stack(0)[0].frame),
+        lambda: plain(sys._getframe(), "call"),
+        lambda: finds_its_caller(2),
+    ],
+)
+def test_an_ordinary_function_may_have_the_arguments_of_a_handler(call):
+    assert not is_interruption(caught(call))
 
 
 def test_wrapping_hides_nothing():
