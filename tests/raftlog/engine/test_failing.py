@@ -5,10 +5,12 @@ from __future__ import annotations
 import errno
 from collections.abc import Callable
 from contextlib import suppress
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
+from raftlog.engine import MachineReplica, Outcome
 from raftlog.engine.callbacks import GuardedReactor
 from raftlog.errors import DiskFailed, Interrupted, NotLeader
 from raftlog.types import EntryKind
@@ -221,6 +223,22 @@ def test_an_interrupted_proposal_stops_the_engine(is_report_interrupted):
     node.engine.close()
     assert [type(failure) for failure in node.failures] == [Interrupted]
     assert node.engine.wal.last_round == last_round
+
+
+def test_the_outcome_of_an_interrupted_command_is_unknown():
+    callbacks, answers = [], []
+
+    def propose(kind, span, command, on_done):
+        callbacks.append(on_done)
+        raise_in_handler(TimeoutError())
+
+    machine = SimpleNamespace(apply=lambda command, position: None, snapshot=bytes, restore=len)
+    replica = MachineReplica(machine)
+    replica._group = SimpleNamespace(propose=propose)
+    with pytest.raises(TimeoutError):
+        replica.propose(b"x", lambda *answer: answers.append(answer))
+    callbacks[0](Outcome.UNKNOWN)
+    assert answers == [(Outcome.UNKNOWN, None)]
 
 
 def test_a_refused_proposal_stops_nothing():
