@@ -17,7 +17,6 @@ import asyncio
 import os
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
-from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
 from functools import partial, wraps
 from inspect import iscoroutine
@@ -28,6 +27,7 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar, Unpack
 from metadata.host import client, on_failure, opening
 from metadata.host import store as on_trio
 from metadata.host.blocks import async_block, async_holding_block
+from metadata.host.futures import SignalSafeFuture
 from metadata.host.locks import Leadership
 from metadata.host.options import ConnectOptions, OpenOptions, WatchOptions
 from metadata.host.statements import Statement
@@ -163,16 +163,13 @@ def _call(
         work = self.thread.call(method, *arguments, **options)
         try:
             return await _shielded(work)
-        except asyncio.CancelledError:
-            work.cancel()  # if it has not begun
-            raise
         finally:
             self.thread.abandon(work)
 
     return call
 
 
-async def _shielded(work: Future[T]) -> T:
+async def _shielded(work: SignalSafeFuture[T]) -> T:
     """Wait for work of the store's thread that goes on if the caller is cancelled.
 
     `asyncio.wrap_future` would run Python code in a callback of the loop. If a signal handler
@@ -184,17 +181,14 @@ async def _shielded(work: Future[T]) -> T:
     unless_cancelled = filterfalse(methodcaller("done"), [waiter])
     waking = map(methodcaller("set_result", None), unless_cancelled)
 
-    def wake(work: Future[T]) -> None:
+    def wake(work: SignalSafeFuture[T]) -> None:
         try:
             loop.call_soon_threadsafe(list, waking)
         except RuntimeError:
             if not loop.is_closed():
                 raise
 
-    if work.done():  # `add_done_callback` would call `wake` here, and swallow its exceptions.
-        wake(work)
-    else:
-        work.add_done_callback(wake)
+    work.add_done_callback(wake)
     await waiter
     return work.result()
 
@@ -205,20 +199,24 @@ class _Cancellation:
     It does so only while the task is still inside the `async with` block that holds the lease.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, statement: Statement) -> None:
         task = asyncio.current_task()
         assert task is not None
         self._task = task
         self._earlier = task.cancelling()
         self._count = 0
         self._has_left = False
+        self._statement = statement
 
     def request(self) -> None:
         with suppress(RuntimeError):  # The program's loop is closed.
             self._task.get_loop().call_soon_threadsafe(self._cancel)
 
     def _cancel(self) -> None:
-        if not self._has_left and self._task.cancel():
+        # A signal handler's exception may have left the block without a call of `withdraw`.
+        if self._has_left or self._statement.has_ended:
+            return
+        if self._task.cancel():
             self._count += 1
             self._task.get_loop().call_later(CANCEL_AGAIN_S, self._cancel)
 
@@ -257,7 +255,8 @@ def _block(
     async def hold(
         self: Store, statement: Statement, /, *arguments: P.args, **options: P.kwargs
     ) -> AsyncIterator[T]:
-        wanted, cancellation = method(self.thread.store, *arguments, **options), _Cancellation()
+        wanted = method(self.thread.store, *arguments, **options)
+        cancellation = _Cancellation(statement)
         holding = HeldBlock(self.thread, wanted, cancellation.request, statement)
         async with _inside(holding, cancellation.withdraw) as held:
             own: Any = Leadership(self, held) if isinstance(held, Leadership) else held

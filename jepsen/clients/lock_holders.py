@@ -13,7 +13,7 @@ import subprocess
 import threading
 import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from concurrent.futures import Future, wait
+from concurrent.futures import Future
 from contextlib import AbstractContextManager, AsyncExitStack, ExitStack, contextmanager, suppress
 from functools import partial
 from typing import IO, Any, Final, NamedTuple
@@ -22,7 +22,7 @@ import trio
 
 import metadata
 from jepsen.clients.client import Failed
-from metadata.host.threads import StoreThread
+from metadata.host.threads import StoreThread, ThreadWork
 from metadata.store.errors import StoreError
 from raftlog import launcher
 
@@ -77,13 +77,15 @@ def opened(api: str, opener: Opener, ttl: int) -> AbstractContextManager[Hold]:
 
 @contextmanager
 def _in_task(
-    start: Callable[[Any], Future[None]],
+    start: Callable[[Any], Future[None] | ThreadWork[None]],
     sleep: Callable[[float], Awaitable[None]],
     lock: Callable[..., Any],
     name: str,
     wait_s: float,
 ) -> Iterator[Holder]:
     token, ended = Future[int](), threading.Event()
+    is_decided = threading.Event()
+    token.add_done_callback(lambda _: is_decided.set())
 
     async def work() -> None:
         async with lock(PREFIX + name, wait=wait_s) as held:
@@ -94,14 +96,15 @@ def _in_task(
             finally:
                 ended.set()
 
-    task: Future[Any] = start(work)
+    task = start(work)
+    task.add_done_callback(lambda _: is_decided.set())
     try:
-        wait([task, token], return_when="FIRST_COMPLETED")
+        is_decided.wait()
         if token.done():
             yield Holder(token.result(), lambda: not ended.is_set())
     finally:
         ended.set()
-        wait([task])
+        task.exception()  # This waits for its end.
     task.result()
 
 

@@ -14,7 +14,8 @@
 - `snapshots` saves and restores files, and `copying` copies into a running store. `salvage` advises
   on a directory that an interrupted write has damaged.
 - `threads` runs a store for programs without trio, and `options` has the types of their options.
-  `signals` lets such a program exit while its store is still opening.
+  `signals` lets such a program exit while its store is still opening. `futures`, `locking` and
+  `statements` keep a signal handler's exception from leaving a lock held.
 - `calls` makes callbacks awaitable, and `background` runs tasks beside a `with` block.
 - `blocks` explains mistakes with `with`, and `green_threads` refuses gevent and eventlet.
 """

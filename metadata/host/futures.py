@@ -1,65 +1,79 @@
-"""A future whose lock survives the exception of a signal handler.
+"""A future that the exception of a signal handler cannot leave locked.
 
-`concurrent.futures.Future` locks and waits with `threading.Condition`, which is written in Python.
-An exception in the middle of it leaves the lock held, so that the store's thread hangs when it sets
-the result, or is replaced by a RuntimeError. Here only `with` statements on built-in locks are
-used, which a signal cannot split.
+`concurrent.futures.Future` takes a lock in each method. An exception at the wrong moment leaves it
+held, so that the store's thread hangs when it sets the result. This future has no lock: the setter
+stores the outcome and then reads the callbacks, and a waiter does the same in the opposite order.
+So at least one of the two sees the other.
 """
 
 from __future__ import annotations
 
-import threading
-from _thread import RLock
-from concurrent.futures import Future
-from typing import TypeVar
+from collections.abc import Callable
+from contextlib import suppress
+from queue import Empty, SimpleQueue
+from threading import TIMEOUT_MAX
+from typing import Any, Generic, TypeVar
 
 T = TypeVar("T")
 
 
-class _Condition(RLock):  # type: ignore[misc]
-    """What `Future` needs of its condition, if nobody waits on that."""
-
-    def notify_all(self) -> None:
-        """Do nothing: the waiters are woken by a callback of the future."""
-
-
-class SignalSafeFuture(Future[T]):
-    """A future for the program's main thread. Use its own `wait`, and not that of
-    `concurrent.futures`."""
+class SignalSafeFuture(Generic[T]):
+    """The part of `concurrent.futures.Future` that the store needs. The first outcome counts."""
 
     def __init__(self) -> None:
-        super().__init__()
-        self._condition = _Condition()  # type: ignore[assignment]
-        self._pending = pending = threading.Lock()
-        """Held until the future is done."""
-        pending.acquire()
-        self.add_done_callback(lambda future: pending.release())
+        self._outcomes: list[tuple[Any, BaseException | None]] = []
+        self._callbacks: set[Callable[[Any], object]] = set()
+
+    def set_result(self, result: T) -> None:
+        self._finish(result, None)
+
+    def set_exception(self, error: BaseException) -> None:
+        self._finish(None, error)
+
+    def _finish(self, result: T | None, error: BaseException | None) -> None:
+        self._outcomes.append((result, error))
+        for callback in self._callbacks.copy():
+            callback(self)
+        self._callbacks.clear()
+
+    def add_done_callback(self, callback: Callable[[Any], object]) -> None:
+        """Have `callback(future)` called once the future is done. It may be called twice."""
+        self._callbacks.add(callback)
+        if self.done():
+            callback(self)
+
+    def done(self) -> bool:
+        return bool(self._outcomes)
 
     def wait(self, timeout: float | None = None) -> bool:
         """Wait until the future is done, for at most `timeout` seconds. Return whether it is."""
         if self.done():
             return True
-        if timeout is None:
-            with self._pending:
-                return True
-        if self._pending.acquire(timeout=min(max(0.0, timeout), threading.TIMEOUT_MAX)):
-            self._pending.release()
+        wakeups: SimpleQueue[object] = SimpleQueue()
+        try:
+            self.add_done_callback(wakeups.put)
+            wait_for_item(wakeups, timeout)
+        finally:
+            self._callbacks.discard(wakeups.put)
         return self.done()
-
-    def result(self, timeout: float | None = None) -> T:
-        if not self.wait(timeout):
-            raise TimeoutError
-        return super().result()
 
     def exception(self, timeout: float | None = None) -> BaseException | None:
         if not self.wait(timeout):
             raise TimeoutError
-        return super().exception()
+        return self._outcomes[0][1]
+
+    def result(self, timeout: float | None = None) -> T:
+        error = self.exception(timeout)
+        if error is not None:
+            raise error
+        result: T = self._outcomes[0][0]
+        return result
 
 
-def running_future() -> SignalSafeFuture[T]:
-    """Create a future that is already marked as running, so that a waiter who gives up cannot
-    cancel it."""
-    future = SignalSafeFuture[T]()
-    future.set_running_or_notify_cancel()
-    return future
+def wait_for_item(wakeups: SimpleQueue[Any], timeout: float | None) -> bool:
+    """Take an item, and return whether one came within `timeout` seconds. Unlike the wait for a
+    `threading.Event`, this holds no lock that the waking thread needs."""
+    with suppress(Empty):
+        wakeups.get(timeout=None if timeout is None else min(max(0.0, timeout), TIMEOUT_MAX))
+        return True
+    return False

@@ -7,7 +7,6 @@ import os
 import sys
 import threading
 from collections.abc import Awaitable, Callable, Iterator
-from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, contextmanager, nullcontext
 from copy import copy
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
@@ -16,8 +15,9 @@ import trio
 
 from metadata.host.background import closed_by
 from metadata.host.events import Events
-from metadata.host.futures import SignalSafeFuture, running_future
+from metadata.host.futures import SignalSafeFuture
 from metadata.host.green_threads import refuse_green_threads
+from metadata.host.locking import call_soon
 from metadata.host.member import LocalStore
 from metadata.host.releases import outer_caller
 from metadata.host.signals import on_termination
@@ -44,6 +44,7 @@ class ThreadWork(SignalSafeFuture[T]):
     def __init__(self) -> None:
         super().__init__()
         self.scope = trio.CancelScope()
+        self.is_abandoned = False
 
 
 class StoreThread:
@@ -58,10 +59,10 @@ class StoreThread:
         refuse_green_threads()
         self._opener = opener
         self._process = os.getpid()
-        self.opened: SignalSafeFuture[None] = running_future()
+        self.opened: SignalSafeFuture[None] = SignalSafeFuture()
         """Done when the store is open. It raises the error of opening, or Closed if the thread is
         stopped first."""
-        self.ended: SignalSafeFuture[None] = running_future()
+        self.ended: SignalSafeFuture[None] = SignalSafeFuture()
         self.store: Store
         self._token: trio.lowlevel.TrioToken | None = None
         self._scope: trio.CancelScope
@@ -197,12 +198,11 @@ class StoreThread:
 
         async def run() -> None:
             try:
-                if not future.set_running_or_notify_cancel():
-                    return
                 outer_caller.set(caller)
-                with future.scope:
-                    future.set_result(await work())
-                    return
+                if not future.is_abandoned:
+                    with future.scope:
+                        future.set_result(await work())
+                        return
                 raise Closed("this call was cancelled")
             except Exception as error:
                 future.set_exception(error)
@@ -215,11 +215,9 @@ class StoreThread:
             try:
                 (nursery or self._nursery).start_soon(run)
             except RuntimeError:  # that nursery is closed
-                if future.set_running_or_notify_cancel():
-                    future.set_exception(self.closed("the store or its block was closed"))
+                future.set_exception(self.closed("the store or its block was closed"))
             except MemoryError as error:
-                if future.set_running_or_notify_cancel():
-                    future.set_exception(error)
+                future.set_exception(error)
 
         if not self.soon(begin):
             raise self.closed("the store was closed")
@@ -229,6 +227,7 @@ class StoreThread:
         """Cancel a call for which its caller no longer waits. As on trio, a write that was not sent
         yet never will be."""
         if not work.done():
+            work.is_abandoned = True
             self.soon(work.scope.cancel)
 
     @property
@@ -241,11 +240,7 @@ class StoreThread:
         running."""
         if self._token is None or self.forked:
             return False
-        try:
-            self._token.run_sync_soon(callback)
-        except trio.RunFinishedError:
-            return False
-        return True
+        return call_soon(self._token, callback)
 
     def stop(self, reason: str = "it was cancelled") -> None:
         """Begin to stop the member, or to close the connection, also while it is being opened."""
@@ -292,7 +287,7 @@ class HeldBlock:
         The block is also left once the program's `statement` has ended, because the exception of a
         signal handler may keep the program's thread from calling `leave`.
         """
-        self.entered: Future[Any] = running_future()
+        self.entered: SignalSafeFuture[Any] = SignalSafeFuture()
         self._statement = statement
         self._thread = thread
         self._block = block
@@ -302,7 +297,7 @@ class HeldBlock:
         """For tasks that are cancelled when the held block exits. It exists once `entered` is
         done."""
         self._left = trio.Event()
-        self._ended: Future[None] = thread.start(self._hold)
+        self._ended: SignalSafeFuture[None] = thread.start(self._hold)
         self._ended.add_done_callback(self._not_entered)
 
     async def _hold(self) -> None:
@@ -333,18 +328,18 @@ class HeldBlock:
                 with trio.move_on_after(0 if self._thread.is_ending else LEAVE_S, shield=True):
                     await self._left.wait()
 
-    def _not_entered(self, ended: Future[None]) -> None:
+    def _not_entered(self, ended: SignalSafeFuture[None]) -> None:
         if not self.entered.done():
             self.entered.set_exception(
                 self._thread.closed("the store was closed before the `with` block was entered")
             )
 
-    def leave(self) -> Future[None]:
+    def leave(self) -> SignalSafeFuture[None]:
         """Leave the block, even while it is still being entered. The returned future has the
         block's exception, if any."""
         # After a fork, the block goes on in the parent. The store's thread cannot wait for itself.
         if self._thread.forked or self._thread.is_current:
-            self._ended = running_future()
+            self._ended = SignalSafeFuture()
             self._ended.set_result(None)
         self._thread.soon(self._end)
         return self._ended

@@ -14,10 +14,12 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from math import inf
+from queue import SimpleQueue
 from typing import TYPE_CHECKING, Generic, Self, TypeVar
 
 import trio
 
+from metadata.host.futures import wait_for_item
 from metadata.store.errors import Closed
 
 if TYPE_CHECKING:
@@ -77,11 +79,11 @@ class Updates(ABC, Generic[T]):
             raise TypeError("`for` would block the store's own event loop: use `async for`")
         until = time.monotonic() + self._timeout_s
         while True:
-            woken = threading.Event()
-            with self._waiters.subscribed(woken.set):
+            wakeups: SimpleQueue[None] = SimpleQueue()
+            with self._waiters.subscribed(partial(wakeups.put, None)):
                 if self._is_ready():
                     return self._take()
-                if not woken.wait(min(until - time.monotonic(), threading.TIMEOUT_MAX)):
+                if not wait_for_item(wakeups, until - time.monotonic()):
                     raise self._timed_out()
 
     def __aiter__(self) -> Self:

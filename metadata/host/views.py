@@ -24,6 +24,7 @@ from typing import Any, Final, NoReturn, Protocol, TypeVar, overload
 import trio
 
 from metadata.host.events import Events
+from metadata.host.locking import call_locked
 from metadata.host.updates import Updates, Waiters
 from metadata.host.view_copies import ViewCopy
 from metadata.store.arguments import wait_s
@@ -66,7 +67,8 @@ class View(Mapping[Any, bytes]):
     def __init__(self, max_age: float) -> None:
         self._max_age = max_age
         self._clock = trio.lowlevel.current_clock()
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
+        """Readers take it with `call_locked`, because they may run in the program's main thread."""
         self._values: dict[bytes, bytes] = {}
         self._confirmed = 0.0
         self._change_count = 0
@@ -91,8 +93,7 @@ class View(Mapping[Any, bytes]):
     def copy(self) -> ViewCopy:
         """Return all values as of one revision, in a dict that accepts the same keys as the
         view."""
-        with self._lock:
-            return ViewCopy(self._values)
+        return call_locked(self._lock, lambda: ViewCopy(self._values))
 
     def changes(self, *, timeout: float | None = None) -> Updates[int]:
         """Return an iterator that yields the view's `revision` at once, and then after each change.
@@ -104,23 +105,24 @@ class View(Mapping[Any, bytes]):
         return _ViewChanges(self, wait_s("timeout", timeout))
 
     def __getitem__(self, key: Key) -> bytes:
-        with self._lock:
-            return self._values[as_bytes(key)]
+        value = self.get(key)
+        if value is None:
+            raise KeyError(as_bytes(key))
+        return value
 
     @overload
     def get(self, key: Key, default: None = None) -> bytes | None: ...
     @overload
     def get(self, key: Key, default: T) -> bytes | T: ...
     def get(self, key: Key, default: object = None) -> object:
-        with self._lock:
-            return self._values.get(as_bytes(key), default)
+        stored = as_bytes(key)
+        return call_locked(self._lock, lambda: self._values.get(stored, default))
 
     def __contains__(self, key: Any) -> bool:
         return self.get(key) is not None
 
     def __len__(self) -> int:
-        with self._lock:
-            return len(self._values)
+        return call_locked(self._lock, lambda: len(self._values))
 
     def __iter__(self) -> Iterator[bytes]:
         return iter(self.copy())
@@ -173,8 +175,8 @@ class _ViewChanges(Updates[int]):
         self._seen: tuple[int, bool] | None = None
 
     def _state(self) -> tuple[int, bool]:
-        with self._view._lock:
-            return self._view._change_count, self._view.is_stale
+        view = self._view
+        return call_locked(view._lock, lambda: (view._change_count, view.is_stale))
 
     def _is_ready(self) -> bool:
         state = self._state()  # first, because the view's end also makes it stale

@@ -19,6 +19,7 @@ from pysyncobj.config import FAIL_REASON, SyncObjConf
 
 from metadata.host.bootstrap import PAUSE_MAX_S, REMINDER_S
 from metadata.host.green_threads import refuse_green_threads
+from metadata.host.locking import call_locked, call_soon
 from metadata.host.member import LocalStore
 from metadata.host.opening import open_store
 from metadata.store.errors import Closed, MemberLost, NotAMember, Refused, StoreError, TooLarge
@@ -167,8 +168,9 @@ class SyncObjHost:
         self.state = _STATES[Role.FOLLOWER]
         refuse_green_threads()
         self._on_tick = on_tick
-        self._lock = threading.Lock()
-        """Protects the queues and their counts."""
+        self._lock = threading.RLock()
+        """Protects the queues and their counts. The program's threads take it with
+        `call_locked`."""
         self._calls: deque[PendingCall] = deque()
         self._bytes = 0
         """The size of the queued calls' arguments."""
@@ -204,7 +206,7 @@ class SyncObjHost:
             raise TooLarge(f"arguments of {size} bytes exceed the limit of {ARGUMENTS_BYTES_MAX}")
         # Queue first, and look at `failure` afterwards. A stopping member sets `failure` before it
         # empties the queue, so one of the two threads always fails this call.
-        if not self._queue(asked):
+        if not call_locked(self._lock, self._queue, asked):
             on_done(None, FAIL_REASON.QUEUE_FULL)
         elif self.failure is not None:  # the end of the member also fails queued calls
             self._refuse(FAIL_REASON.REQUEST_DENIED)
@@ -220,22 +222,23 @@ class SyncObjHost:
     def _queue(self, asked: PendingCall) -> bool:
         batch = self._under_way
         under_way = 0 if batch is None else len(batch.calls)
-        with self._lock:
-            if len(self._calls) + under_way >= self.conf.commandsQueueSize:
-                return False
-            if self._bytes + len(asked.arguments) > QUEUE_BYTES_MAX:
-                return False
-            self._calls.append(asked)
-            self._bytes += len(asked.arguments)
+        if len(self._calls) + under_way >= self.conf.commandsQueueSize:
+            return False
+        if self._bytes + len(asked.arguments) > QUEUE_BYTES_MAX:
+            return False
+        self._calls.append(asked)
+        self._bytes += len(asked.arguments)
+        return True
+
+    def _queue_change(self, change: MembershipChange, on_done: OnDone) -> bool:
+        if len(self._changes) >= self.conf.commandsQueueSize:
+            return False
+        self._changes.append((change, on_done))
         return True
 
     def change_members(self, change: MembershipChange, on_done: OnDone) -> None:
         """Queue the addition or removal of a member. If it is refused, `on_done` gets the error."""
-        with self._lock:
-            is_full = len(self._changes) >= self.conf.commandsQueueSize
-            if not is_full:
-                self._changes.append((change, on_done))
-        if is_full:
+        if not call_locked(self._lock, self._queue_change, change, on_done):
             tell(on_done, None, FAIL_REASON.QUEUE_FULL)
         elif self.failure is not None or self._closing:  # after queueing, as in `call`
             self._refuse(FAIL_REASON.REQUEST_DENIED)
@@ -244,13 +247,7 @@ class SyncObjHost:
 
     def soon(self, callback: Callable[[], None]) -> bool:
         """Schedule `callback` in the loop's thread. Return False if the loop is not running."""
-        if self._token is not None:
-            try:
-                self._token.run_sync_soon(callback)
-                return True
-            except trio.RunFinishedError:
-                pass
-        return False
+        return self._token is not None and call_soon(self._token, callback)
 
     def members(self) -> list[MemberStatus]:
         """Return the members as this one sees them; none before it first connects to the others."""
@@ -420,25 +417,29 @@ class SyncObjHost:
         return calls
 
     def _refuse(self, reason: int) -> None:
-        with self._lock:
-            refused = [asked.on_done for asked in self._calls]
-            refused += [on_done for _, on_done in self._changes]
-            self._calls.clear()
-            self._changes.clear()
-            self._bytes = 0
-        if refused and self.failure is not None:
-            self._log_dropped(len(refused))
+        refused = call_locked(self._lock, self._empty_queues)
+        are_dropped = refused and self.failure is not None
+        if are_dropped and call_locked(self._lock, self._count_dropped, len(refused)):
+            log.warning(DROPPED, dropped=self._dropped, reason=str(self.failure))
         for on_done in refused:  # not those that callbacks add
             tell(on_done, None, reason)
 
-    def _log_dropped(self, count: int) -> None:
-        """Log dropped calls at most once a minute. A call without a callback has no other trace."""
-        with self._lock:
-            self._dropped += count
-            if time.monotonic() < self._quiet_until_s:
-                return
-            self._quiet_until_s = time.monotonic() + WARNING_US / 1e6
-        log.warning(DROPPED, dropped=self._dropped, reason=str(self.failure))
+    def _empty_queues(self) -> list[OnDone]:
+        callbacks = [asked.on_done for asked in self._calls]
+        callbacks += [on_done for _, on_done in self._changes]
+        self._calls.clear()
+        self._changes.clear()
+        self._bytes = 0
+        return callbacks
+
+    def _count_dropped(self, count: int) -> bool:
+        """Return whether to log the dropped calls, which is at most once a minute. A call without a
+        callback has no other trace."""
+        self._dropped += count
+        if time.monotonic() < self._quiet_until_s:
+            return False
+        self._quiet_until_s = time.monotonic() + WARNING_US / 1e6
+        return True
 
     def give_up(self, asked: PendingCall) -> None:
         """Remove a call from the queue. A call that was already sent may still be applied."""

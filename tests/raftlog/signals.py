@@ -6,7 +6,9 @@ import dis
 import linecache
 import signal
 import sys
+from _thread import RLock
 from pathlib import Path
+from threading import current_thread, main_thread
 
 import metadata
 import raftlog
@@ -34,13 +36,24 @@ def raise_in_handler(error):
     run_handler(handle)
 
 
+class InterruptedLock(RLock):
+    """Does what Python 3.14 can: the main thread takes it with `with`, and never gets to the body
+    or to the exit."""
+
+    def __enter__(self):
+        self.acquire()
+        if current_thread() is main_thread():
+            raise_in_handler(TimeLimit())
+
+
 def can_be_interrupted(frame):
     """Leave out the steps that no `try` covers, and at which Python never runs a handler: the
     entry of a `try` or of an exception handler, and the call of `__exit__`."""
     code = frame.f_code
     operation = dis.opname[code.co_code[frame.f_lasti]]
     line = linecache.getline(code.co_filename, frame.f_lineno).strip()
-    is_exit = line.startswith(("with ", "async with ")) and operation in ("LOAD_CONST", "SWAP")
+    begins_exit = operation in ("LOAD_CONST", "LOAD_COMMON_CONSTANT", "SWAP")
+    is_exit = line.startswith(("with ", "async with ")) and begins_exit
     return not is_exit and operation not in ("NOP", "PUSH_EXC_INFO")
 
 

@@ -73,6 +73,18 @@ def test_an_asyncio_task_s_lock_is_released_after_an_exception_at_any_line(membe
     assert len(kept) > 50
 
 
+def test_an_asyncio_task_is_not_cancelled_for_a_lease_whose_statement_has_ended():
+    async def main():
+        statement, manager = Statement(), ExitStack()
+        statement.begin(manager)
+        aio._Cancellation(statement).request()
+        del manager
+        await asyncio.sleep(0)
+        assert not asyncio.current_task().cancelling()
+
+    asyncio.run(main())
+
+
 async def test_a_lease_on_trio_is_revoked_once_its_statement_has_ended(autojump_clock):
     class Store:
         def __init__(self, nursery):

@@ -11,7 +11,7 @@ import pytest
 from metadata.syncobj import FAIL_REASON, SyncObj, SyncObjException, replicated
 from metadata.syncobj.objects import OUT_OF_MEMORY, ObjectTable
 from tests.metadata.syncobj.conftest import PATIENCE_S
-from tests.raftlog.signals import LineInterrupter, TimeLimit, raise_in_handler
+from tests.raftlog.signals import InterruptedLock, LineInterrupter, TimeLimit, raise_in_handler
 
 STEPS = []
 """The next call runs these in its middle."""
@@ -82,6 +82,15 @@ def test_a_tick_raises_the_handler_s_exception_and_not_one_that_wraps_it(start, 
     monkeypatch.setattr(ObjectTable, "call", call)
     with pytest.raises(TimeLimit):
         answer_of(start(kind=Twins, autoTick=False))
+
+
+def test_an_interrupted_caller_releases_the_lock_of_the_queue(start, monkeypatch):
+    program, lock = start(kind=Twins, autoTick=False), InterruptedLock()
+    with monkeypatch.context() as patch:
+        patch.setattr(program._SyncObj__host, "_lock", lock)
+        with pytest.raises(TimeLimit):
+            program.count()
+    assert not lock._is_owned()
 
 
 def test_the_program_gets_ready_although_a_signal_has_interrupted_the_news(start):
