@@ -29,7 +29,6 @@ NO_CODE = re.compile(
     r"|.*\.(gone|more|small|replicasomething)$"
 )
 """Settings, files and loggers, and what tests make up."""
-OF_EARLIER_RELEASES = "tests/releases/interface.py"
 ISOLATED_IN_EARLIER_RELEASES = ("tests/isolation/sitecustomize.py", "cli.input.destination")
 
 
@@ -64,7 +63,6 @@ def matches(pattern: str, files: dict[str, str]) -> Iterator[tuple[str, str]]:
 
 def test_a_string_that_is_a_dotted_name_names_something() -> None:
     files = python_texts() | texts("pyproject.toml")
-    del files[OF_EARLIER_RELEASES]
     named = matches(rf'"({DOTTED}(?::\w+)?)"', files)
     gone = [(file, name) for file, name in named if not exists(name)]
     assert gone == [ISOLATED_IN_EARLIER_RELEASES]

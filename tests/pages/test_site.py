@@ -10,12 +10,11 @@ from urllib.parse import quote
 
 import pytest
 import quorate
-from quorate._aliases import MODULES
 from sphinx.util.inventory import InventoryFile
 
 from tests.browser import chromium
 from tests.pages.blocks import DOCS
-from tests.releases.interface import public_names
+from tests.releases.interface import as_imported, public_names
 
 pytestmark = pytest.mark.guard
 
@@ -27,13 +26,6 @@ def built(tmp_path_factory):
     done = subprocess.run(command, cwd=DOCS.parent, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     return folder
-
-
-def as_imported(name):
-    for alias, module in MODULES.items():
-        if name.startswith(f"{module}."):
-            return f"quorate.{alias}{name.removeprefix(module)}"
-    return name
 
 
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")

@@ -1,4 +1,4 @@
-"""What each release offered and stored, and the scripts that record it."""
+"""What each release stored, what the last one offered, and the scripts that record it."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from tests.archives import extract
 
 ROOT = Path(__file__).resolve().parent.parent.parent
-INTERFACES = ROOT / "tests/releases/interfaces"
+INTERFACE = ROOT / "tests/releases/interface.json"
 PACKAGES = ("cli", "jepsen", "metadata", "partitions", "raftlog")
 
 
@@ -39,9 +39,9 @@ RELEASES = (
 )
 
 
-def check_out(commit: str, directory: Path) -> Path:
-    """Put the packages and the Makefile of a commit into `directory`."""
-    command = ["git", "archive", commit, "Makefile", *PACKAGES]
+def check_out(commit: str, directory: Path, *more: str) -> Path:
+    """Put the packages, the Makefile and `more` paths of a commit into `directory`."""
+    command = ["git", "archive", commit, "Makefile", *PACKAGES, *more]
     packed = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
     with tarfile.open(fileobj=io.BytesIO(packed)) as archive:
         extract(archive, directory)

@@ -1,13 +1,13 @@
-"""What programs rely on, as lines of text: commands, settings, metrics, routes, Python names.
+"""What programs rely on: Python names, commands, exit codes, settings, metrics and routes.
 
-`python -P interface.py` prints them for the packages on the path, which may be of an old release.
+`python -P interface.py` prints it for the packages on the path, which may be those of a release.
 So this module imports nothing of the tests.
 """
 
 from __future__ import annotations
 
-import importlib
 import inspect
+import json
 import pkgutil
 import re
 from collections.abc import Iterator
@@ -17,6 +17,12 @@ from typing import Any
 from unittest.mock import Mock
 
 import click
+import quorate
+from quorate._aliases import MEMBERS, MODULES
+
+Tree = dict[str, "Tree"]
+"""Names, each with its parts: a command has flags, and a flag has choices. A key in parentheses is
+a property of what has it."""
 
 PUBLIC = """
     raftlog raftlog.host raftlog.engine raftlog.disk raftlog.wal raftlog.testing
@@ -28,176 +34,173 @@ PUBLIC = """
     jepsen.clients.client.Unsuitable
 """.split()  # noqa: SIM905
 """Modules and single names, as docs/reference/compatibility.md lists them."""
-_PROCESS = "reactor, name, random, clock_offset_us, drift_ppm"
-SAME_AS = {
-    # These were the only options.
-    "call raftlog.host.RaftHost.add (self, group, machine, **options)": (
-        "call raftlog.host.RaftHost.add "
-        "(self, group, machine, *, snapshot_entries=, snapshot_bytes=)"
-    ),
-    # Seven positional arguments are told from six by their number: see `test_former_names`.
-    f"call raftlog.testing.VirtualProcess ({_PROCESS}, wall_skew_ms, latency)": (
-        f"call raftlog.testing.VirtualProcess ({_PROCESS}, latency, *former, wall_skew_ms)"
-    ),
-}
-"""Former signatures that cannot be compared by the names of their parameters."""
-
-
-def find(*names: str) -> Any:
-    """What the first of these names stands for that the release has; None if it has none."""
-    for name in names:
-        try:
-            return pkgutil.resolve_name(name)
-        except (ImportError, AttributeError):
-            continue
-    return None
+REQUIRED = "(required)"
+HIDDEN = "(hidden)"
 
 
 def public_names() -> Iterator[tuple[str, Any]]:
     for name in PUBLIC:
-        found = find(name)
+        found = pkgutil.resolve_name(name)
         if inspect.ismodule(found):
             own = [key for key, it in vars(found).items() if getattr(it, "__module__", "") == name]
             for key in getattr(found, "__all__", own):
                 if not key.startswith("_"):
                     yield f"{name}.{key}", getattr(found, key)
-        elif found is not None:
+        else:
             yield name, found
 
 
-def _python() -> Iterator[str]:
-    for name, thing in public_names():
-        yield from _signature(name, thing)
-        if inspect.isclass(thing):
-            for base in thing.__mro__:
-                if base.__module__.startswith(("raftlog", "metadata", "partitions", "jepsen")):
-                    for key in {*vars(base), *inspect.get_annotations(base)}:
-                        if not key.startswith("_"):
-                            yield from _signature(f"{name}.{key}", getattr(thing, key, None))
+def as_imported(name: str) -> str:
+    """A public name as the manual spells it."""
+    for alias, module in MODULES.items():
+        if name.startswith(f"{module}."):
+            return f"quorate.{alias}{name.removeprefix(module)}"
+    return name
 
 
-def _signature(name: str, thing: Any) -> Iterator[str]:
-    yield f"python {name}"
-    if inspect.isfunction(thing):
-        yield f"{'async' if inspect.iscoroutinefunction(thing) else 'sync'} {name}"
-    elif not inspect.ismethod(thing) and (not inspect.isclass(thing) or issubclass(thing, Enum)):
-        return
+def leaves(*names: Any) -> Tree:
+    return {str(name): {} for name in names if name}
+
+
+def python_object(thing: Any) -> Tree:
+    found = _call(thing)
+    for base in thing.__mro__ if inspect.isclass(thing) else ():
+        if base.__module__.startswith(("raftlog", "metadata", "partitions", "jepsen")):
+            for key in {*vars(base), *inspect.get_annotations(base)}:
+                if not key.startswith("_"):
+                    member = _call(getattr(thing, key, None)) or leaves("(attribute)")
+                    found[key] = found.get(key, {}) | member
+    return found
+
+
+def _call(thing: Any) -> Tree:
+    if inspect.isfunction(thing) or inspect.ismethod(thing):
+        found = leaves("(async)" if inspect.iscoroutinefunction(thing) else "(sync)")
+    elif inspect.isclass(thing) and not issubclass(thing, Enum):
+        found = {}
+    else:
+        return {}
     try:
         parameters = inspect.signature(thing).parameters.values()
     except ValueError:  # an exception without a constructor of its own
-        return
-    bare = [
-        each.replace(annotation=each.empty, default=each.empty if each.default is each.empty else 0)
-        for each in parameters
-    ]
-    yield f"call {name} {inspect.Signature(bare)}".replace("=0", "=")
+        return found
+    for at, each in enumerate(each for each in parameters if each.name != "self"):
+        if each.kind is each.VAR_POSITIONAL:
+            found["(position *)"] = {}
+        elif each.kind is each.VAR_KEYWORD:
+            found["(any keyword)"] = {}
+        else:
+            found[each.name] = leaves(
+                each.kind is not each.POSITIONAL_ONLY and "(keyword)",
+                each.kind is not each.KEYWORD_ONLY and f"(position {at})",
+                each.default is each.empty and REQUIRED,
+            )
+    return found
 
 
-def _commands(command: click.Command, words: str) -> Iterator[str]:
-    yield f"command {words}"
+def _python() -> Tree:
+    from jepsen.pytest_plugin import metadata_store
+    from partitions.tools.tables.table import TopicTable
+
+    things = {as_imported(name): thing for name, thing in public_names()}
+    things |= {f"quorate.{name}": getattr(quorate, name) for name in MEMBERS}
+    things["jepsen.pytest_plugin.metadata_store"] = metadata_store
+    found = {name: python_object(thing) for name, thing in things.items()}
+    table = python_object(TopicTable)  # Only `read_table` calls its constructor.
+    found["quorate.TopicTable"] = {key: table[key] for key in table if hasattr(TopicTable, key)}
+    return found
+
+
+def commands(command: click.Command, words: str = "quorate", *, hidden: bool = False) -> Tree:
+    """This command and those in it, by their words after `quorate`."""
+    hidden |= command.hidden
+    own = leaves(hidden and HIDDEN)
     arguments = [each for each in command.params if isinstance(each, click.Argument)]
     for each in command.params:
         names = [f"#{arguments.index(each) + 1}"] if each in arguments else each.opts
         for name in (*names, *each.secondary_opts):
-            where = f"{words} {name}"
-            yield f"{'flag' if getattr(each, 'is_flag', False) else 'value'} {where}"
-            if each.required:
-                yield f"required {where}"
-            if each.multiple or each.nargs == -1:
-                yield f"repeated {where}"
-            if each.envvar:
-                yield f"variable {where} {each.envvar}"
-            for choice in getattr(each.type, "choices", ()):
-                yield f"choice {where} {str(choice).lower()}"
+            own[name] = leaves(
+                "(flag)" if getattr(each, "is_flag", False) else "(value)",
+                getattr(each, "hidden", False) and HIDDEN,
+                each.required and name == max(names, key=len) and REQUIRED,
+                (each.multiple or each.nargs == -1) and "(repeated)",
+                each.envvar,
+                *(str(choice).lower() for choice in getattr(each.type, "choices", ())),
+            )
+    found = {words.removeprefix("quorate "): own}
     if isinstance(command, click.Group):
         context = click.Context(command)
         for name in command.list_commands(context):
-            yield from _commands(command.get_command(context, name), f"{words} {name}")
+            found |= commands(command.get_command(context, name), f"{words} {name}", hidden=hidden)
+    return found
 
 
-def _settings() -> Iterator[str]:
-    table = find("metadata.settings.table", "metadata.configs.table")
-    yield from (f"setting broker {name}" for name in table.ALIASES)
-    for kind in ("broker", "topic", "group"):
-        every = getattr(table, f"every_{kind}_config", dict)()
-        for name in (*every, *getattr(table, f"{kind.upper()}_CONFIGS", ())):
-            yield f"setting {kind} {name}"
+def _exits() -> Tree:
+    from cli.exits import ExitCode, exit_code
+    from partitions.server.host.process import EXIT_BROKEN
+    from partitions.tools import errors
 
-
-def _monitoring() -> Iterator[str]:
-    table = find("partitions.ops.exported_metrics", "partitions.ops.table")
-    for name, metric in table.METRICS.items():
-        yield f"metric {name} {metric.kind.name.lower()}"
-        yield from (f"label {name} {label}" for label in metric.labels)
-    for path in find("partitions.ops.endpoints.PATHS", "partitions.ops.answering.PATHS"):
-        yield f"route {path}"
-
-
-def _etcd_routes() -> Iterator[str]:
-    if methods_of := find("metadata.etcd.services.table.methods_of"):
-        routes = find("metadata.etcd.gateway.connection.routes_of")(methods_of(Mock(), Mock()))
-        pages = find("metadata.etcd.services.pages.pages_of")(Mock())
-        if probes_of := find("metadata.etcd.services.health.probes_of"):
-            pages |= probes_of(Mock())
-        yield from (f"route etcd {path}" for path in (*routes, *pages))
-
-
-def describe() -> set[str]:
-    main = importlib.import_module("cli.main")
-    makefile = (Path(main.__file__).parents[1] / "Makefile").read_text()
+    kinds = [it for it in vars(errors).values() if inspect.isclass(it) and "kind" in vars(it)]
     return {
-        *_commands(main.cli, "quorate"),
-        *(f"exit {code.name} {code.value}" for code in find("cli.exits.ExitCode")),
-        *(f"make {target}" for target in re.findall(r"^([a-z-]+):", makefile, re.MULTILINE)),
-        *_settings(),
-        *_monitoring(),
-        *_etcd_routes(),
-        *_python(),
+        "exit code": {str(code.value): leaves(f"({code.name})") for code in ExitCode}
+        | leaves(EXIT_BROKEN),
+        "error kind": {
+            each.kind: leaves(f"(exits with {exit_code(each.__new__(each)).value})")
+            for each in kinds
+        },
     }
 
 
-def broken(former: set[str], now: set[str]) -> list[str]:
-    """The lines of `former` that do not hold any more, and what is newly required of its users."""
-    calls = {line.split()[1]: line for line in now if line.startswith("call ")}
-    found = []
-    for line in {SAME_AS.get(each, each) for each in former} - now:
-        kind, name, *_ = line.split()
-        if kind != "required" and not (kind == "call" and _accepts(calls.get(name), line)):
-            found.append(line)
-    for line in now - former:
-        kind, *command, _ = line.split()
-        if kind == "required" and " ".join(["command", *command]) in former:
-            found.append(f"now {line}")
-    return sorted(found)
+def _settings() -> Tree:
+    from metadata.settings import table
+
+    return {
+        "broker setting": leaves(*table.every_broker_config(), *table.ALIASES),
+        "topic setting": leaves(*table.every_topic_config()),
+        "group setting": leaves(*table.every_group_config()),
+    }
 
 
-def _parameters(line: str) -> tuple[list[str], dict[str, bool], set[str]]:
-    """The positional ones, whether each is optional, and `*` and `**` if it takes any others."""
-    words = line.partition("(")[2].removesuffix(")").replace(",", "").split()
-    words = [word for word in words if word != "/"]
-    stars = [at for at, word in enumerate(words) if word.startswith("*")]
-    positional = [word.rstrip("=") for word in words[: stars[0] if stars else None]]
-    named = {word.rstrip("="): word.endswith("=") for word in words if not word.startswith("*")}
-    return positional, named, {"*" * word.count("*") for word in words if word.strip("*")} - {""}
+def _metrics() -> Tree:
+    from metadata.store.metrics import table as store
+    from partitions.copy import metrics as copy
+    from partitions.ops.exported_metrics import SECTIONS, WORKERS
+    from raftlog.metrics.process import PROCESS
+
+    return {
+        metric.name: leaves(f"({metric.kind.name.lower()})", *metric.labels)
+        for section in (*SECTIONS, WORKERS, *store.SECTIONS, store.FAULTS, PROCESS, copy.SECTION)
+        for metric in section.metrics
+    }
 
 
-def _accepts(new: str | None, old: str) -> bool:
-    """Whether all calls of `old` fit `new`. A parameter may give its position to a new one, if its
-    name stays as a keyword."""
-    if new is None:
-        return False
-    (before, known, took), (after, named, takes) = _parameters(old), _parameters(new)
-    kept = [
-        at < len(after) and (after[at] == name or (after[at] not in known and name not in after))
-        for at, name in enumerate(before)
-    ]
-    return (
-        took <= takes
-        and known.keys() <= named.keys()
-        and all(optional or known.get(name) is False for name, optional in named.items())
-        and all(kept)
-    )
+def _routes() -> Tree:
+    from metadata.etcd.gateway.connection import routes_of
+    from metadata.etcd.services.health import probes_of
+    from metadata.etcd.services.pages import pages_of
+    from metadata.etcd.services.table import methods_of
+    from partitions.ops.endpoints import PATHS
+
+    of_etcd = (*routes_of(methods_of(Mock(), Mock())), *pages_of(Mock()), *probes_of(Mock()))
+    return {"admin route": leaves(*PATHS), "etcd route": leaves(*of_etcd)}
+
+
+def describe() -> Tree:
+    """Everything but the fields of JSON, by its kind."""
+    from cli import main
+
+    makefile = (Path(main.__file__).parents[1] / "Makefile").read_text()
+    targets = re.findall(r"^([a-z-]+):", makefile, re.MULTILINE)
+    return {
+        "python": _python(),
+        "command": commands(main.cli),
+        "metric": _metrics(),
+        "target": {f"make {target}": leaves(HIDDEN) for target in targets},
+        **_exits(),
+        **_settings(),
+        **_routes(),
+    }
 
 
 if __name__ == "__main__":
-    print(*sorted(describe()), sep="\n")
+    print(json.dumps(describe()))

@@ -1,79 +1,145 @@
-"""Checks that the current code still offers programs everything that each release did."""
+"""What the manual of the last release shows still works, except the changelog's removals."""
 
 from __future__ import annotations
 
 import ast
+import json
 import re
-from json import loads
-from pathlib import Path
+from copy import deepcopy
 
+import click
 import pytest
 
-from tests.releases import ROOT, interface, json_fields, reading, recorded_interfaces, unpack
-from tests.releases.broker import Broker
+import raftlog
+from tests.releases import INTERFACE, RELEASES, ROOT, interface, json_fields, removals
+from tests.releases.removals import JSON_FIELD, disagreements
+from tests.releases.write_interface import shown
 
-RELEASES = sorted(recorded_interfaces.COMMITS)
-
-pytestmark = pytest.mark.filterwarnings("ignore:(raftlog|metadata).* is deprecated")
-
-
-def recorded(commit: str, *, json: bool) -> set[str]:
-    lines = recorded_interfaces.read()[commit]
-    return {line for line in lines if line.startswith("json ") == json}
+ADVICE = 'Keep it, or list it under "Removed" in CHANGELOG.md: see docs/internals/contributing.md.'
 
 
-@pytest.mark.parametrize("commit", RELEASES)
-def test_nothing_that_a_release_offered_is_gone(commit: str) -> None:
-    assert interface.broken(recorded(commit, json=False), interface.describe()) == []
+def recorded():
+    tree = json.loads(INTERFACE.read_text())
+    assert tree.pop("release").keys() == {RELEASES[-1].version}, "run write_interface.py"
+    return tree
+
+
+def removed():
+    return removals.listed((ROOT / "CHANGELOG.md").read_text(), raftlog.__version__)
+
+
+def table(*cells, instead="Nothing"):
+    rows = "".join(f"| {cell} | {instead} |\n" for cell in cells)
+    return removals.listed(f"## 2.0, x\n\n### Removed\n\n| Gone | Use instead |\n{rows}", "2.0")
+
+
+def test_only_what_the_changelog_lists_is_gone():
+    former = recorded()
+    del former[JSON_FIELD]
+    assert disagreements(former, interface.describe(), removed()) == [], ADVICE
 
 
 @pytest.mark.live
-@pytest.mark.parametrize("commit", RELEASES)
-def test_commands_print_all_fields_that_a_release_printed(commit: str, tmp_path: Path) -> None:
-    written = unpack(commit, tmp_path)
-    broker = Broker(tmp_path / "broker", written["level"])
-    with broker.running(written["time"]):
-        broker.follow_bucket(written)
-        reading.read(broker)  # until all leaders and coordinators are there
-        (group,) = loads(broker.quorate("group", "describe", "billing", "-o", "json"))
-        assert [each["metadata"] for each in group["offsets"]] == ["née 3"]
-        assert sorted(recorded(commit, json=True) - json_fields.describe(broker)) == []
+def test_only_the_json_fields_that_the_changelog_lists_are_gone(tmp_path):
+    former = {JSON_FIELD: recorded()[JSON_FIELD]}
+    now = {JSON_FIELD: json_fields.describe(tmp_path)}
+    assert disagreements(former, now, removed()) == [], ADVICE
 
 
 @pytest.mark.parametrize(
-    ("new", "fits"),
+    ("path", "cell"),
     [
-        ("(a, b=, c=, *, k, more=)", True),
-        ("(a=, b=, *, k=)", True),
-        ("(a, renamed=, *, k, b=)", True),
-        ("(a, b, *, k)", False),
-        ("(b=, a=, *, k)", False),
-        ("(a, new=, b=, *, k)", False),
-        ("(a, *, b=, k)", False),
-        ("(a, b=)", False),
-        ("(a, b=, *, k, more)", False),
+        (("python", "quorate.store.Store"), "`quorate.store.Store`"),
+        (("python", "quorate.store.Store", "get"), "`Store.get`"),
+        (("python", "quorate.store.Store", "get", "key"), "The parameter `key` of `Store.get`"),
+        (("command", "topic list"), "`topic list`"),
+        (("command", "topic list", "--internal"), "`--internal`"),
+        (("command", "topic list", "--timeout"), "`--timeout` of `topic list`"),
+        (("command", "produce", "--compression", "lz4"), "`lz4` of `--compression`"),
+        (("command", "produce", "-b", "QUORATE_BOOTSTRAP"), "`QUORATE_BOOTSTRAP`"),
+        (("exit code", "7"), "The exit code `7`"),
+        (("error kind", "denied"), "`denied`"),
+        ((JSON_FIELD, "topic list", "(list)", "name"), "The JSON field `name` of `topic`"),
+        (("topic setting", "retention.ms"), "`retention.ms`"),
+        (("metric", "quorate_wal_rounds_total"), "`quorate_wal_rounds_total`"),
+        (("metric", "etcd_server_id", "server_id"), "The label `server_id` of `etcd_server_id`"),
+        (("admin route", "/readyz"), "`/readyz`"),
+        (("target", "make test"), "`make test`"),
+    ],
+    ids=lambda value: value if isinstance(value, str) else value[0],
+)
+def test_a_removal_passes_only_with_its_row_and_the_row_only_with_it(path, cell):
+    former = {path[0]: {path[1]: recorded()[path[0]][path[1]]}}
+    owner = now = deepcopy(former)
+    for key in path[:-1]:
+        owner = owner[key]
+    del owner[path[-1]]
+    assert disagreements(former, now, table()) == [f"not in the table: {' > '.join(path)}"]
+    assert disagreements(former, now, table(cell)) == []
+    assert disagreements(former, former, table(cell)) == [f"not gone: {table(cell).pop()}"]
+
+
+@pytest.mark.parametrize(
+    ("path", "cell"),
+    [
+        (("python", "m.A", "read"), "The parameter `now` of `A.read`"),
+        (("python", "m.A", "read"), "`read`, `B.read`"),
+        (("command", "a b", "--data"), "`--data` of `a c`"),
+        (("command", "a b", "--data"), "`--data-dir`"),
+        ((JSON_FIELD, "a b", "data"), "The parameter `data`"),
+        ((JSON_FIELD, "a b", "data"), "The JSON field `data` of `c`"),
     ],
 )
-def test_a_signature_must_accept_the_former_calls(new: str, fits: bool) -> None:
-    assert (not interface.broken({"call f (a, b=, *, k)"}, {f"call f {new}"})) == fits
+def test_a_row_about_something_else_accepts_nothing(path, cell):
+    kind, owner, part = path
+    found = disagreements({kind: {owner: {part: {}}}}, {kind: {owner: {}}}, table(cell))
+    assert found == [f"not in the table: {' > '.join(path)}"]
 
 
-def test_a_command_may_require_less_but_not_more() -> None:
-    loose = {"command quorate x", "value quorate x -a"}
-    strict = {*loose, "required quorate x -a"}
-    assert interface.broken(strict, loose) == []
-    assert interface.broken(loose, strict) == ["now required quorate x -a"]
-    assert interface.broken(loose, {"command quorate x"}) == ["value quorate x -a"]
+def test_only_this_releases_table_counts():
+    section = "## {}, x\n\n### Removed\n\n| `{}` | `new` |\n\n### Fixed\n\n| `fix` | it |\n\n"
+    changelog = section.format("2.0", "a") + section.format("1.0", "b")
+    assert removals.listed(changelog, "2.0") == {"a", "(required) new"}
+    assert removals.listed("## 3.0, x\n\n" + changelog, "3.0") == set()
 
 
-def test_a_release_is_stored_as_its_changes_and_read_whole(tmp_path: Path) -> None:
-    wholes = {"first": {"a", "b"}, "second": {"a", "c"}, "third": {"a", "b", "c"}}
-    for count, (commit, lines) in enumerate(wholes.items(), 1):
-        recorded_interfaces.record(commit, lines, list(wholes)[:count], tmp_path)
-    assert (tmp_path / "second.txt").read_text() == "c\n- b\n"
-    assert recorded_interfaces.read(wholes, tmp_path) == wholes
-    recorded_interfaces.record("first", {"d"}, wholes, tmp_path)
-    assert recorded_interfaces.read(wholes, tmp_path) == wholes | {"first": {"d"}}
+@pytest.mark.parametrize(
+    ("new", "cells", "fits"),
+    [
+        (lambda a, b=0, c=0, *, k, more=0: 0, [], True),
+        (lambda a=0, b=0, *, k=0: 0, [], True),
+        (lambda a, b, *, k: 0, [], False),
+        (lambda a, new=0, b=0, *, k: 0, [], False),
+        (lambda a, *, b=0, k: 0, [], False),
+        (lambda a, /, b=0, *, k: 0, [], False),
+        (lambda a, b=0, *, k, more: 0, [], False),
+        (lambda b=0, *, k: 0, ["`a` of `f`"], True),
+        (lambda b=0: 0, ["`a` of `f`"], False),
+    ],
+)
+def test_a_function_must_accept_the_former_calls(new, cells, fits):
+    former, now = (
+        {"python": {"m.f": interface.python_object(each)}} for each in (lambda a, b=0, *, k: 0, new)
+    )
+    assert (disagreements(former, now, table(*cells)) == []) == fits
+
+
+def command(**form):
+    option = click.Option(["--all"], **form)
+    return {"command": interface.commands(click.Command("x", params=[option]), "x")}
+
+
+def test_a_command_may_require_less_but_not_more():
+    assert disagreements(command(required=True), command(), set()) == []
+    assert disagreements(command(), command(required=True), set()) == [
+        "not in the table: command > x > --all > (required)"
+    ]
+    assert disagreements(command(), command(required=True), table("`-a`", instead="`--all`")) == []
+
+
+def test_a_hidden_flag_is_recorded_only_if_the_manual_mentions_it():
+    assert shown(command(hidden=True), "Use `--all`.") == command()
+    assert shown(command(hidden=True), "Use `--all-topics`.") == {"command": {"x": {}}}
 
 
 def test_the_manual_lists_what_is_public() -> None:
@@ -81,7 +147,6 @@ def test_the_manual_lists_what_is_public() -> None:
     section = page.partition("\n## Public Python API\n")[2].partition("\n## ")[0]
     listed = re.findall(r"`((?:raftlog|metadata|partitions|jepsen)[\w.]*)`", section)
     assert sorted(listed) == sorted(interface.PUBLIC)
-    assert [name for name in interface.PUBLIC if interface.find(name) is None] == []
 
 
 def test_guides_and_examples_import_only_public_names() -> None:

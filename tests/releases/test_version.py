@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import raftlog
 from metadata.cluster.feature_levels import LEVEL_MAX
-from tests.releases import INTERFACES, RELEASES, ROOT
+from tests.releases import RELEASES, ROOT
 
 
 def numbers(version):
@@ -10,7 +10,6 @@ def numbers(version):
 
 
 def test_pip_takes_this_tree_for_newer_than_every_recorded_release():
-    assert {each.commit for each in RELEASES} == {path.stem for path in INTERFACES.iterdir()}
     assert numbers(raftlog.__version__) > max(numbers(each.version) for each in RELEASES)
 
 
