@@ -25,6 +25,11 @@ FILE = re.compile(rf"(?<![\w./~$-])((?:{PACKAGES}|docs|packaging)/[\w./@-]*\w)((
 MODULE = re.compile(rf"(?:`|-m |from |import )((?:{PACKAGES})(?:\.[a-zA-Z_]\w*)+)(?![\w.=-])")
 TARGET = re.compile(r"(?:`|^    +(?:\$ )?)make ([a-z][a-z-]*)", re.MULTILINE)
 PAGE_IN_CODE = re.compile(r"\bdocs/[\w/-]+\.md\b")
+REMOVALS = re.compile(r"^\| Gone \| Use instead \|\n(?:\|.*\n)+", re.MULTILINE)
+
+
+def without_first_column(table: re.Match[str]) -> str:
+    return re.sub(r"^\|.*?\|", "", table[0], flags=re.MULTILINE)
 
 
 def mentions(file: Path, names: list[str]) -> bool:
@@ -54,7 +59,7 @@ def kafka_names() -> set[str]:
 
 def missing(page: Path) -> Iterator[str]:
     """What the page names, but the repository lacks."""
-    text = page.read_text(encoding="utf-8")
+    text = REMOVALS.sub(without_first_column, page.read_text(encoding="utf-8"))
     for link, file, anchor in links(page):
         if not file.exists() or (anchor and anchor not in headings(file)):
             yield link
