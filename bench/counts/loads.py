@@ -10,6 +10,7 @@ from partitions.client.network import Network
 from partitions.records import Record, build_batch
 
 PARTITIONS = 6
+AHEAD_MS = 600_000
 PAUSE_S = 0.01
 """After each turn, so that it has ended on all brokers when the next one begins."""
 WAIT_MS = 20_000
@@ -47,7 +48,8 @@ class Traffic:
         self._writers = [Client(network, bootstrap) for _ in range(self.load.at_once)]
         self._readers = [Client(network, bootstrap) for _ in range(PARTITIONS * self.load.is_read)]
         values = [Record(value=bytes(self.load.record_bytes))] * self.load.records
-        self._batch = bytes(build_batch(values, base_timestamp=network.wall_ms()))
+        # The batch is sent again and again, and must not look like a backfill.
+        self._batch = bytes(build_batch(values, base_timestamp=network.wall_ms() + AHEAD_MS))
         self._ends = [0] * PARTITIONS
 
     async def prepare(self) -> None:

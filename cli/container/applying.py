@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Final
 
 from cli import variables
+from cli.container import applied_retention
 from cli.container.readiness import APPLIED, outcome_file
 from cli.container.settings import INTERNAL_FACTORS, Container
 from cli.terminal.output import note
@@ -77,6 +78,7 @@ def apply_file(here: Container, file: Path, target: Target, wait_s: float) -> li
     declared, deadline, told = read_declarations(file), time.monotonic() + wait_s, ""
     if (replicas := here.settings.integer(INTERNAL_FACTORS[0])) < 3:
         declared = declared.with_at_most(replicas)
+    declared = applied_retention.guarded(declared, here.data)
     lacks_registry = declared.schemas and not target.registry.named
     changes: list[Difference] = []
     while True:
@@ -92,6 +94,7 @@ def apply_file(here: Container, file: Path, target: Target, wait_s: float) -> li
                 note(f"quorate: {file} is not applied yet: {told}")
             time.sleep(RETRY_S)
         else:
+            applied_retention.remember(declared, here.data)
             _record(here, APPLIED)
             return changes
 

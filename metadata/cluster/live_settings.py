@@ -4,12 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
+from metadata.cluster.feature_levels import AGREED_RETENTION, ARRIVALS
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.records import ConfigResource, ConfigResourceType
-from metadata.settings import BrokerLayers, broker_value
+from metadata.settings import BrokerLayers, broker_value, retention
+from metadata.settings.topics import BY_TIMESTAMP, RETENTION_BASIS
 
 ALL_BROKERS = ConfigResource(ConfigResourceType.BROKER, "")
 """The resource with the default settings of all brokers."""
+BROKER_FILES = ConfigResource(ConfigResourceType.BROKER, "files")
+"""The resource with the retention that the brokers' files agree on. Only the controller changes it
+(`metadata.quorum.retention_agreement`), and earlier releases ignore it."""
 
 
 class LiveSettings:
@@ -18,7 +23,7 @@ class LiveSettings:
     Cache values that are needed often, and read them again when `touched` returns True.
     """
 
-    __slots__ = ("_image", "_own", "_static")
+    __slots__ = ("_image", "_in_force", "_made_of", "_own", "_static", "named_retention")
 
     def __init__(
         self, static: Mapping[str, str], node: int, image: Callable[[], MetadataImage]
@@ -28,17 +33,36 @@ class LiveSettings:
         self._static = static
         self._own = ConfigResource(ConfigResourceType.BROKER, str(node))
         self._image = image
+        self.named_retention = retention.named_in(static)
+        self._in_force = static
+        self._made_of: tuple[int, Mapping[str, str]] | None = None
 
     def layers(self) -> BrokerLayers:
         """Return the broker's settings as text: its own dynamic ones, the cluster's, and its static
         ones."""
         image = self._image()
-        return BrokerLayers(image.config(self._own), image.config(ALL_BROKERS), self._static)
+        return BrokerLayers(image.config(self._own), image.config(ALL_BROKERS), self._file(image))
+
+    def _file(self, image: MetadataImage) -> Mapping[str, str]:
+        """Return the static settings, with the retention that the cluster allows."""
+        level, agreed = made_of = image.feature_level, image.config(BROKER_FILES)
+        if made_of != self._made_of:
+            if level >= AGREED_RETENTION:  # Before, the controller may be too old to store any.
+                agreed = {d.broker_name: d.default or "" for d in retention.LIMITS} | dict(agreed)
+            replaced = retention.in_force(agreed, self._static)
+            if level < ARRIVALS:
+                replaced[f"log.{RETENTION_BASIS}"] = BY_TIMESTAMP
+            self._in_force, self._made_of = {**self._static, **replaced}, made_of
+        return self._in_force
+
+    def overruled_retention(self) -> dict[str, str]:
+        """Return the values that are in force because this broker's file would delete more."""
+        return retention.in_force(self._image().config(BROKER_FILES), self._static)
 
     def touched(self, delta: ImageDelta) -> bool:
-        """Return whether a change of the metadata affects this broker's dynamic settings: its own,
-        or the defaults for all brokers."""
-        return self._own in delta.configs_changed or ALL_BROKERS in delta.configs_changed
+        """Return whether a change of the metadata may affect this broker's settings."""
+        resources = self._own, ALL_BROKERS, BROKER_FILES
+        return delta.cluster or any(each in delta.configs_changed for each in resources)
 
     def integer(self, name: str) -> int:
         """The current value of a numeric setting. TypeError for other types."""

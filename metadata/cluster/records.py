@@ -41,6 +41,7 @@ class ConfigResource(NamedTuple):
     """Whose settings are meant.
 
     The name is a topic's name, a group's id, a node id in decimal, or "" for all brokers.
+    `live_settings.BROKER_FILES` has a name of its own.
     """
 
     type: ConfigResourceType

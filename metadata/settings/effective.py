@@ -231,6 +231,7 @@ class TopicConfig:
     remote_log_restore_into: str
     remote_log_restore_offsets: str
     remote_storage_enable: bool
+    retention_basis: str
     retention_bytes: int
     """-1 means that a partition's size is not limited."""
     retention_ms: int

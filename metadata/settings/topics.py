@@ -25,6 +25,8 @@ from metadata.settings.definition import (
 )
 
 IMPORT_SOURCE = "import.source"
+RETENTION_BASIS = "retention.basis"
+BY_ARRIVAL, BY_TIMESTAMP = "arrival", "timestamp"
 SEGMENT_BYTES_MIN = 1024
 BATCH_BYTES_MAX = 64 * 1024 * 1024
 _HOUR_MS = 3_600_000
@@ -200,6 +202,18 @@ TOPICS: tuple[ConfigDef, ...] = (
         dynamic=True,
     ),
     ConfigDef(
+        RETENTION_BASIS,
+        string(BY_ARRIVAL, OneOfWords((BY_ARRIVAL, BY_TIMESTAMP))),
+        "From when `retention.ms` counts. With `arrival`, it is the later of a record's arrival "
+        "and its timestamp. With `timestamp`, a record that arrives with an old timestamp may be "
+        "deleted at once, as in Kafka. Below feature level 12, it is always `timestamp`.",
+        scope=Scope.BOTH,
+        dynamic=True,
+        synonym=f"log.{RETENTION_BASIS}",
+        kafka=False,
+        kafka_default=BY_TIMESTAMP,
+    ),
+    ConfigDef(
         "retention.bytes",
         Values(ConfigType.LONG, "-1", Lenient(Whole(-1, INT64), Whole(-INT64 - 1, INT64))),
         "A partition's oldest segments are deleted as long as at least this size remains; -1 or "
@@ -211,7 +225,8 @@ TOPICS: tuple[ConfigDef, ...] = (
     ConfigDef(
         "retention.ms",
         int64(7 * 24 * _HOUR_MS, low=-1),
-        "Maximum age of records, above which the oldest segments are deleted; -1: no limit.",
+        "Maximum age of records, above which the oldest segments are deleted; -1: no limit. "
+        "`retention.basis` says from when it counts.",
         scope=Scope.BOTH,
         dynamic=True,
         synonym="log.retention.ms",

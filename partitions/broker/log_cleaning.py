@@ -12,6 +12,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import astuple
 from functools import partial
 
+import structlog
+
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.records import OwnerTokenSet
@@ -35,6 +37,8 @@ from partitions.tiering.service import Tiering
 from raftlog.boundary import PAUSE_US, PeriodicTask
 from raftlog.cbor_schema import BOOL
 from raftlog.seams import FileSystem, Reactor
+
+log = structlog.get_logger()
 
 SOON_US = 20_000
 CONTROLLER_US = 5_000_000
@@ -124,6 +128,7 @@ class LogUpkeep:
         image: Callable[[], MetadataImage],
     ) -> None:
         self._manager = manager
+        self._overruled: dict[str, str] = {}
         self._compaction_settings = partial(compaction_settings, settings, live, memory_bytes)
         self.compactions = Compactions(reactor, compactor, manager, self._compaction_settings())
         self.tables = TableUpkeep(reactor, manager)
@@ -212,6 +217,15 @@ class LogUpkeep:
             self._retain()
 
     def _enforce_retention(self, is_current: bool) -> None:
+        if is_current and (overruled := self._live.overruled_retention()) != self._overruled:
+            self._overruled = overruled
+            for name, value in overruled.items():
+                log.warning(
+                    "the value of this broker's file, or the default, would delete more, and only "
+                    "takes effect when the files of all running brokers name it",
+                    setting=name,
+                    in_force=value,
+                )
         if is_current or self._manager.disk_nearly_full:
             self._retention.step(self.retention_sweep.enforce)
 

@@ -1,7 +1,8 @@
 """Predicts whether retention deletes copied records as soon as their topic opens.
 
 Brokers delete whole segments, oldest first. So most topics have records that are older than their
-retention, and only the first segment decides whether anything is deleted.
+retention, and only the first segment decides whether anything is deleted. Nothing expires at once
+in a topic that counts from the records' arrival.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from typing import Final
 
 from metadata.input.text import hint
 from metadata.settings import BrokerLayers, TopicConfig, topic_config, topic_definition
+from metadata.settings.topics import BY_ARRIVAL, BY_TIMESTAMP, RETENTION_BASIS
 from partitions.copy.cluster.settings import accepted
 from partitions.copy.findings import config_options
 from partitions.records import HEADER_BYTES, split_batches
@@ -24,7 +26,14 @@ KEEP_OPTIONS: Final = config_options(KEEP_EVERYTHING)
 def config_of(settings: Mapping[str, str]) -> TopicConfig:
     """Parse a topic's effective settings as a broker does, without those that it would refuse."""
     valid = accepted(settings, topic_definition, settings, lambda text: None)
-    return topic_config({"retention.ms": "-1"} | valid, BrokerLayers())
+    # Kafka and earlier releases have no `retention.basis`.
+    unstated = {"retention.ms": "-1", RETENTION_BASIS: BY_TIMESTAMP}
+    return topic_config(unstated | valid, BrokerLayers())
+
+
+def counts_from_arrival(settings: Mapping[str, str]) -> bool:
+    """Return whether a topic with these effective settings keeps old records that arrive now."""
+    return settings.get(RETENTION_BASIS) == BY_ARRIVAL
 
 
 def retention_ms(settings: Mapping[str, str]) -> int:
@@ -55,7 +64,8 @@ class FirstSegment:
         self._idle_roll_ms = rolling.idle_roll_ms(config) if is_aging else -1
 
     def _is_expired(self, time_ms: int) -> bool:
-        return time_ms >= 0 and retention.is_expired(self.limits, time_ms, self._now_ms)
+        is_old = time_ms >= 0 and retention.is_expired(self.limits, time_ms, self._now_ms)
+        return is_old and not self.limits.by_arrival
 
     @property
     def expires(self) -> bool:

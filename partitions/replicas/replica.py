@@ -54,6 +54,7 @@ from partitions.replicas.offline import offline_if_damaged, report_kept, storage
 from partitions.replicas.traffic import ReplicaTraffic
 from partitions.replicas.watchers import ReplicaWatchers
 from partitions.storage import AbortedTransaction, Duplicate, PartitionLog, TransactionEnd
+from partitions.storage.arrivals import ahead_ms, is_late
 from partitions.storage.compaction.adoption import Compactable
 from partitions.storage.compaction.job import CompactedSegment, CompactionJob
 from partitions.storage.empty_batches import is_one_empty_batch
@@ -66,6 +67,7 @@ from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.remote.tier import DropRemote, LocalTrim, Uploaded
 from partitions.storage.states.controls import (
     StateControl,
+    encode_arrival,
     encode_clock,
     encode_state_control,
     encode_tiering,
@@ -94,6 +96,7 @@ class PartitionReplica:
 
     __slots__ = (
         "_admitted",
+        "_arrival_ms",
         "_closed_until_us",
         "_failed",
         "_gaps",
@@ -146,6 +149,8 @@ class PartitionReplica:
         self._admitted: tuple[PartitionWriter, ...] = ()
         """The writers already found to be allowed; cleared when the topic's kind or state may have
         changed."""
+        self._arrival_ms = -1
+        """The time of the last `Arrival` entry that this replica has proposed in its term."""
         self._closed_until_us = 0
         self._reactor = reactor
         self._trim_check: StatesScan | None = None
@@ -370,6 +375,7 @@ class PartitionReplica:
         on_done: OnAppend | None,
         coordinator_epoch: int = 0,
     ) -> AppendOutcome:
+        self._record_arrival(header.max_timestamp)
         group = self.group_handle
         base = group.node.next_offset
         stamp(batch, base, self.leader_epoch)
@@ -383,6 +389,17 @@ class PartitionReplica:
         if header.producer_id >= 0:
             self.log.producers.append(header, base, coordinator_epoch)
         return outcome
+
+    def _record_arrival(self, timestamp_ms: int) -> None:
+        """Propose an `Arrival` entry if the next batch needs one. Raises KafkaError."""
+        config = self.log.config
+        # After a change to timestamps, files without any would still age from the last entry.
+        if config.by_arrival or (timestamp_ms < 0 <= self.log.segments[-1].arrived_ms):
+            now_ms = self._reactor.wall_ms()
+            if now_ms > self._arrival_ms and is_late(timestamp_ms, now_ms, config.retention_ms):
+                arrived_ms = now_ms + ahead_ms(config.retention_ms)
+                self._propose(EntryKind.CONTROL, 0, encode_arrival(arrived_ms), None)
+                self._arrival_ms = arrived_ms
 
     def end_transaction(self, end: TransactionEnd, on_done: OnAppend) -> None:
         wanted = self._admit(PartitionWriter.MARKER)
@@ -850,7 +867,7 @@ class PartitionReplica:
         """Start serving when the leadership is confirmed, stop when it ends."""
         leads = state.role is Role.LEADER and state.confirmed
         if leads and not (self.is_leader and self.leader_epoch == state.term):
-            self.is_leader, self.leader_epoch = True, state.term
+            self.is_leader, self.leader_epoch, self._arrival_ms = True, state.term, -1
             self._abort_rewound_transactions()
             self._led(self)
         elif not leads:

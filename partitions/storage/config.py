@@ -25,6 +25,8 @@ class LogConfig:
     """A segment is rolled when its batches' timestamps span more than this time."""
     retention_ms: int = 7 * 24 * 3600 * 1000
     retention_bytes: int = -1
+    by_arrival: bool = False
+    """Whether `retention_ms` counts from a batch's arrival if that is later than its timestamp."""
     index_interval_bytes: int = 4096
     """The sparse index gets a new entry after about this many bytes of batches."""
     max_message_bytes: int = 1_048_588

@@ -36,6 +36,7 @@ from collections.abc import Collection, Container, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from partitions.storage import sidecar
+from partitions.storage.arrivals import restore_arrivals
 from partitions.storage.compaction.files import CompactedFile, open_compacted
 from partitions.storage.compaction.names import generation_of
 from partitions.storage.config import LogConfig, segment_name
@@ -147,6 +148,7 @@ def installed_log(
     compacted = [CompactedFile(files, path, each) for each in manifest.segments]
     for each in compacted:
         each.unchecked_bytes = each.size
+    restore_arrivals(manifest.arrivals, compacted, [segment])
     log_start, runs = _log_start(meta, manifest, compacted), _runs(meta, manifest, {})
     loaded = Loaded(manifest.birth, meta, [segment], runs, log_start, states, [segment])
     loaded.compacted, loaded.tier = compacted, manifest.tier
@@ -250,6 +252,7 @@ def _load_files(
     states = LogStates(config)
     states.restore(_states_at_end(config, segments, saved), controls)
     compacted = open_compacted(files, path, manifest.segments if manifest else ())
+    restore_arrivals(manifest.arrivals if manifest else (), compacted, segments)
     start, tier = _log_start(meta, manifest, compacted), manifest.tier if manifest else NO_TIER
     # Files are only changed now: all durable data is verified, the rest can be truncated.
     if is_proven and segments[-1] in loader.reopened:

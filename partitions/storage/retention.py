@@ -10,12 +10,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 
 from partitions.storage.config import LogConfig
+from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.remote.tier import Tier
 from partitions.storage.segment import BatchFile
 
 
 def is_expired(config: LogConfig, latest_ms: int, now_ms: int) -> bool:
-    """Return whether `retention.ms` deletes an oldest segment with this largest timestamp."""
+    """Return whether `retention.ms` deletes an oldest segment whose age counts from then."""
     return 0 <= config.retention_ms < now_ms - latest_ms
 
 
@@ -82,7 +83,7 @@ def tiered_retention_target(
             continue
         for segment in page.rows():
             too_much = is_surplus(config, segment.size, size)
-            if not (too_much or is_expired(config, segment.latest_ms, now_ms)):
+            if not (too_much or is_expired(config, _remote_ms(segment, config), now_ms)):
                 return segment.base if segment.base > log_start else None
             size -= segment.size
     size = sum([each.size for each in local])
@@ -94,6 +95,21 @@ def tiered_retention_target(
 def _too_old(segment: BatchFile, config: LogConfig, now_ms: int, by_last_write: bool) -> bool:
     if config.retention_ms < 0:
         return False
-    return is_expired(config, segment.latest_ms(), now_ms) or (
+    return is_expired(config, _local_ms(segment, config), now_ms) or (
         by_last_write and is_expired(config, segment.written_ms(), now_ms)
     )
+
+
+def _local_ms(file: BatchFile, config: LogConfig) -> int:
+    """Return the time from which a local file's age counts."""
+    arrived_ms = file.arrived_ms
+    if arrived_ms >= 0 > file.max_timestamp and not file.unchecked_bytes:
+        return arrived_ms  # A move or a compaction would renew the time of the last write.
+    return max(file.latest_ms(), arrived_ms) if config.by_arrival else file.latest_ms()
+
+
+def _remote_ms(segment: RemoteSegment, config: LogConfig) -> int:
+    """Return the time from which an uploaded segment's age counts."""
+    if config.by_arrival or segment.max_timestamp < 0:
+        return segment.latest_ms
+    return segment.max_timestamp

@@ -6,6 +6,7 @@ These are pure functions, so that restores and mirrors can predict what retentio
 from __future__ import annotations
 
 from metadata.settings.effective import TopicConfig
+from metadata.settings.topics import BY_ARRIVAL
 from partitions.storage.config import LogConfig
 
 
@@ -43,6 +44,7 @@ def log_config(config: TopicConfig) -> LogConfig:
         segment_ms=segment_ms(config),
         retention_ms=config.retention_ms if config.deletes else -1,
         retention_bytes=config.retention_bytes if config.deletes else -1,
+        by_arrival=config.retention_basis == BY_ARRIVAL,
         index_interval_bytes=max(1, config.index_interval_bytes),
         max_message_bytes=config.max_message_bytes,
     )

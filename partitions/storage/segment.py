@@ -30,6 +30,7 @@ from partitions.storage.files import FileCache
 from partitions.storage.offset_index import IndexPoint, ReadableIndex
 from partitions.storage.sidecar import MAGIC as MAGIC_BYTES
 from partitions.storage.sidecar import Record, Seal, Start, ZeroEntry, encode, salt_of
+from partitions.storage.states.controls import arrival_in
 from partitions.storage.tables.segment_tables import SegmentTables
 from raftlog.errors import CorruptLog
 from raftlog.seams import File
@@ -60,6 +61,7 @@ class BatchFile(ABC):
     """A file of record batches in the order of their offsets, with a sparse index."""
 
     __slots__ = (
+        "arrival_at_base",
         "base",
         "end_offset",
         "files",
@@ -79,6 +81,9 @@ class BatchFile(ABC):
         self.end_offset = base
         self.size = 0
         self.max_timestamp = -1
+        self.arrival_at_base = -1
+        """The time of the last `Arrival` entry before the file, or -1. A compacted file has no
+        entries, so this covers all its batches."""
         self.unchecked_bytes = 0
         """The file's first this many bytes have yet to be checked for records whose timestamps are
         later than their batch headers and the index say; see `time_check`."""
@@ -124,13 +129,24 @@ class BatchFile(ABC):
         return header.max_timestamp
 
     def latest_ms(self) -> int:
-        """Return the time from which retention counts the file's age: its largest timestamp, or
-        without any its last write (KIP-33). While that is unknown, the file does not age."""
+        """Return the file's largest timestamp, or without any the time of its last write (KIP-33).
+        While that is unknown, the file does not age."""
         if self.unchecked_bytes:
             return TIMESTAMP_MAX
         if self.max_timestamp >= 0 or not self.size:
             return self.max_timestamp
         return self.written_ms()
+
+    def arrival_before(self, offset: int) -> int:
+        """Return the time of the last `Arrival` entry below `offset`, or -1. That is exact after
+        the file's first batch, and from its end on; see `partitions.storage.arrivals`."""
+        return self.arrival_at_base
+
+    @property
+    def arrived_ms(self) -> int:
+        """The time by which those batches had arrived that are older by their timestamps; -1 if the
+        log has had none."""
+        return self.arrival_before(self.end_offset)
 
     def written_ms(self) -> int:
         """Return the time of the last write to the file, or TIMESTAMP_MAX if it is unknown."""
@@ -271,6 +287,16 @@ class Segment(BatchFile):
         if self.seen_ms < 0:
             self.seen_ms = now_ms
         return self.seen_ms
+
+    def arrival_before(self, offset: int) -> int:
+        for zero in reversed(self.tables.kept):
+            if zero.base < offset and (arrived_ms := arrival_in(zero.kind, zero.payload)) >= 0:
+                return arrived_ms
+        return self.arrival_at_base
+
+    def follow(self, previous: Segment) -> None:
+        """Take over the last `Arrival` entry up to the end of the previous segment."""
+        self.arrival_at_base = previous.arrival_before(previous.end_offset + 1)
 
     # --- the tail
 

@@ -10,7 +10,8 @@ whose schema is `_MANIFEST`. Version 2 has transactions, and version 3 the sampl
 clock. The lowest version that holds the data is written, so that earlier releases can read it.
 
 Version 4 is version 3 with a remote tier. The pages of its list (`remote.segments`) follow the CBOR
-list, which has their lengths.
+list, which has their lengths. Version 5 is version 4 with the arrival times of files, and its tier
+may be empty. It needs feature level 12.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from typing import Any, NamedTuple
 import cbor2
 from crc32c import crc32c
 
+from partitions.storage.arrivals import Arrivals
 from partitions.storage.compaction.job import CompactedSegment
 from partitions.storage.compaction.names import check_segments
 from partitions.storage.remote.segments import PAGE_BYTES_MAX, RemoteIndexPage, RemoteList
@@ -88,14 +90,16 @@ _TIER = tuple_of(
     restored_end=Int(0),
     index=Int(0),
 )
-_TIERED = 4
+_TIERED, _WITH_ARRIVALS = 4, 5
+_ARRIVALS = Items(tuple_of(base=_INT, arrived_ms=_INT), high=2**20 + 1)
 _SEGMENT = Struct(
     CompactedSegment,
     (("name", Text(64)), ("base", _INT), ("end", _INT), ("size", _INT), ("max_timestamp", _INT)),
 )
 
 
-def _manifest(states: CborSchema, tier: CborSchema) -> CborSchema:
+def _manifest(version: int, states: CborSchema) -> CborSchema:
+    more = {"arrivals": _ARRIVALS} if version >= _WITH_ARRIVALS else {}
     return tuple_of(
         birth_index=_INT,
         birth_term=_INT,
@@ -106,8 +110,9 @@ def _manifest(states: CborSchema, tier: CborSchema) -> CborSchema:
         log_start=_INT,
         epochs=Items(tuple_of(epoch=_INT, start=_INT), high=2**31),
         states=states,
-        tier=tier,
+        tier=_TIER if version >= _TIERED else _NOTHING,
         segments=Items(_SEGMENT, high=2**20),
+        **more,
     )
 
 
@@ -116,11 +121,10 @@ def _recent(states: CborSchema) -> CborSchema:
 
 
 _SAVED = {1: tuple_of(**_FIELDS_1), 2: tuple_of(**_FIELDS_2), 3: tuple_of(**_FIELDS_3)}
-_MANIFEST = {version: _manifest(states, _NOTHING) for version, states in _SAVED.items()}
-_MANIFEST[_TIERED] = _manifest(_SAVED[3], _TIER)
-_MANIFEST_WITHOUT_STATES = {
-    version: _manifest(ANYTHING, _TIER if version == _TIERED else _NOTHING) for version in _MANIFEST
+_MANIFEST = {
+    version: _manifest(version, _SAVED[min(version, 3)]) for version in range(1, _WITH_ARRIVALS + 1)
 }
+_MANIFEST_WITHOUT_STATES = {version: _manifest(version, ANYTHING) for version in _MANIFEST}
 _RECENT = {version: _recent(states) for version, states in _SAVED.items()}
 """`_SAVED`, `_MANIFEST` and `_RECENT` map a format version to the CBOR schema of a segment's
 `.producers` file, of `log.snapshot` and of `log.producers`."""
@@ -140,6 +144,7 @@ class SnapshotManifest(NamedTuple):
     segments: tuple[CompactedSegment, ...] = ()
     """The files with the records from the log's start to the snapshot's position."""
     tier: Tier = NO_TIER
+    arrivals: Arrivals = ()
 
 
 def encode_manifest(manifest: SnapshotManifest) -> bytes:
@@ -152,7 +157,7 @@ def manifest_parts(manifest: SnapshotManifest, producers: bytes = b"") -> list[b
     body, and then each page of its list of remote segments, which is not copied. `producers` is the
     result of `encode_producers`, if the caller already has it."""
     position, tier = manifest.meta.position, manifest.tier
-    is_tiered = bool(tier.index or tier.restored_end)
+    is_tiered = bool(tier.index or tier.restored_end or manifest.arrivals)
     version, states = _pack(manifest.states, producers, in_full=is_tiered)
     pages = [page.data for page in tier.segments.pages]
     body = [
@@ -165,7 +170,12 @@ def manifest_parts(manifest: SnapshotManifest, producers: bytes = b"") -> list[b
         [[len(page) for page in pages], *tier[1:]] if is_tiered else [],
         [list(segment) for segment in manifest.segments],
     ]
-    return [_frame(_MANIFEST_MAGIC, _TIERED if is_tiered else version, body), *pages]
+    if manifest.arrivals:
+        version = _WITH_ARRIVALS
+        body.append([list(pair) for pair in manifest.arrivals])
+    elif is_tiered:
+        version = _TIERED
+    return [_frame(_MANIFEST_MAGIC, version, body), *pages]
 
 
 def decode_manifest(data: bytes, name: str) -> SnapshotManifest:
@@ -208,21 +218,24 @@ def decode_manifest_frame(
     """
     schemas = _MANIFEST if with_states else _MANIFEST_WITHOUT_STATES
     body = _unframe(_MANIFEST_MAGIC, data, name, schemas)
-    *birth, index, term, offset, configuration, start, epochs, states, remote, segments = body
+    birth, (index, term, offset), (configuration, start) = body[:2], body[2:5], body[5:7]
+    epochs, states, remote, segments, *arrivals = body[7:]
     try:
         meta = SnapshotMeta(LogPosition(index, term, offset), decode_configuration(configuration))
         check_segments(segments, offset)
     except ValueError as error:
         raise CorruptLog(f"{name}: not a partition snapshot: {error}") from None
-    tier = Tier(NO_TIER.segments, *remote[1:]) if remote else NO_TIER
+    tier = Tier(NO_TIER.segments, *remote[1:]) if any(remote) else NO_TIER
     saved = _unpack(*states) if with_states else StatesSnapshot(offset, {}, {})
-    manifest = SnapshotManifest((birth[0], birth[1]), meta, start, epochs, saved, segments, tier)
+    manifest = SnapshotManifest(
+        (birth[0], birth[1]), meta, start, epochs, saved, segments, tier, *arrivals
+    )
     return manifest, remote[0] if remote else ()
 
 
 def _frame_bytes(data: bytes) -> int:
-    is_tiered = data.startswith(_MANIFEST_MAGIC + bytes((_TIERED,)))
-    return (manifest_bytes(data) if is_tiered else None) or len(data)
+    paged = tuple([_MANIFEST_MAGIC + bytes((each,)) for each in (_TIERED, _WITH_ARRIVALS)])
+    return (manifest_bytes(data) if data.startswith(paged) else None) or len(data)
 
 
 def check_manifest(data: bytes, name: str) -> None:

@@ -288,7 +288,8 @@ class TierLeader:
             self._restore = None
             return False
         if self._restore is None:
-            self._restore = TieredRestore(self.replica, self._prefix, self._context.store)
+            store, wall_ms = self._context.store, self._context.reactor.wall_ms
+            self._restore = TieredRestore(self.replica, self._prefix, store, wall_ms)
         serial, copies = self._serial, await self._restore.copy_next()
         return bool(copies) and await self._name(copies, serial)
 

@@ -71,7 +71,10 @@ class TieredRestore:
     """Restores one partition from tiered storage, by copying the source partition's remote segments
     into its own folder. An instance serves one term of the partition's leader."""
 
-    def __init__(self, replica: PartitionReplica, prefix: str, store: ObjectStore) -> None:
+    def __init__(
+        self, replica: PartitionReplica, prefix: str, store: ObjectStore, wall_ms: Callable[[], int]
+    ) -> None:
+        self._wall_ms = wall_ms
         self._replica = replica
         self._prefix = prefix
         self._store = store
@@ -101,7 +104,8 @@ class TieredRestore:
                 f"the restore cannot continue: {error}. `quorate topic trim` gives up the records "
                 "before an offset"
             ) from None
-        return copies[:count]
+        now_ms = self._wall_ms()  # A restore is a new arrival.
+        return [each._replace(latest_ms=max(each.latest_ms, now_ms)) for each in copies[:count]]
 
     async def _next(self) -> list[RemoteSegment]:
         if self._segments is None:

@@ -83,7 +83,7 @@ def restore(
     restored: NEXT is the offset at which each partition ends, and producers continue. You need the
     permission ALTER on the cluster.
 
-    The topic keeps the retention that it had. Schemas are not restored. If the topic comes from
+    The topic keeps its retention, counted anew. Schemas are not restored. If the topic comes from
     another cluster, the schema ids in its records are reserved in _schemas, and the command exits
     with 1 if other schemas already use those ids.
 

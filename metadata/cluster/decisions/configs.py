@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from enum import Enum
 from functools import partial
 from typing import NamedTuple
@@ -27,12 +27,14 @@ from metadata.cluster.decisions.topics import (
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import CONSUMER_GROUPS, require_level
 from metadata.cluster.image import MetadataImage
+from metadata.cluster.live_settings import ALL_BROKERS, BROKER_FILES
 from metadata.cluster.records import ConfigResource, ConfigResourceType, ConfigSet
 from metadata.settings.consistency import group_inconsistency
 from metadata.settings.definition import VALUE_CHARACTERS_MAX, ConfigDef, ConfigType
 from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from metadata.settings.effective import BrokerLayers
 from metadata.settings.errors import InvalidConfig
+from metadata.settings.retention import RETENTION_SETTINGS, deletes_more
 from metadata.settings.table import broker_definition, group_definition, topic_definition
 
 GROUP_CHARACTERS_MAX = 249
@@ -106,8 +108,36 @@ def alter_configs(
         check_store(image, resource, changed)
     elif problem := group_inconsistency(after, broker):
         raise MetadataError(ErrorCode.INVALID_CONFIG, problem)
+    _check_omitted(image, resource, changed.keys() - {change.name for change in changes}, broker)
     records += [ConfigSet(resource.type, resource.name, *change) for change in changed.items()]
     return Decision(() if validate_only else tuple(records), resource)
+
+
+def _check_omitted(
+    image: MetadataImage, resource: ConfigResource, omitted: Collection[str], broker: BrokerLayers
+) -> None:
+    """Refuse to reset a setting that the request does not name, if that could delete records."""
+    is_topic = resource.type is ConfigResourceType.TOPIC
+    for setting in RETENTION_SETTINGS:
+        name = setting.name if is_topic else setting.broker_name
+        if name not in omitted:
+            continue
+        defaults = [image.config(ALL_BROKERS)] if resource != ALL_BROKERS else []
+        defaults += [broker.static, image.config(BROKER_FILES)]
+        found = [each[setting.broker_name] for each in defaults if setting.broker_name in each]
+        fallbacks = found[:1] or [setting.on_broker(broker.static).default or ""]
+        for node in image.brokers if is_topic else ():
+            own = image.config(ConfigResource(ConfigResourceType.BROKER, str(node)))
+            fallbacks.append(own.get(setting.broker_name, fallbacks[0]))
+        value = image.config(resource)[name]
+        for fallback in fallbacks:
+            if deletes_more(setting, fallback, value):
+                raise MetadataError(
+                    ErrorCode.INVALID_CONFIG,
+                    f"AlterConfigs resets the settings that it does not name, and {name} would go "
+                    f"from {value!r} to {fallback!r}, which may delete records: name {name} in the "
+                    "request, or use IncrementalAlterConfigs",
+                )
 
 
 def _check_form(changes: Sequence[ConfigChange]) -> None:

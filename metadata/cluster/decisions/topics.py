@@ -21,6 +21,7 @@ from metadata.cluster.decisions.placement import PlacementCandidate, Replicas, e
 from metadata.cluster.decisions.tiering import require_tiering_level, tier_topic
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import (
+    ARRIVALS,
     COMPACTION,
     DEAD_LETTERS,
     DELAY_TOPICS,
@@ -53,7 +54,7 @@ from metadata.settings.effective import BrokerLayers
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.internal_topics import INTERNAL_TOPICS
 from metadata.settings.table import topic_definition
-from metadata.settings.topics import IMPORT_SOURCE
+from metadata.settings.topics import IMPORT_SOURCE, RETENTION_BASIS
 
 NAME_CHARACTERS_MAX = 249
 """Kafka's limit: a partition's directory name, with number and suffix, must fit 255."""
@@ -456,6 +457,8 @@ def require_readable(
         require_level(image, SAN_CHANGES, "changes of ssl.allow.san.changes without a restart")
     if configs.get(MIN_REPLICATION_FACTOR) is not None:
         require_level(image, MINIMUM_REPLICATION, f"dynamic values of {MIN_REPLICATION_FACTOR}")
+    if any(name.endswith(RETENTION_BASIS) and configs[name] is not None for name in configs):
+        require_level(image, ARRIVALS, f"values of {RETENTION_BASIS}")
     require_tiering_level(image, configs)
     _require_space_level(image, configs)
     if "" in policies:

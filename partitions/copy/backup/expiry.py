@@ -38,6 +38,8 @@ async def deletes_at_once(
     if key == "retention.bytes":
         works = [partial(_is_too_large, *each) for each in logs]
         return limits.retention_bytes >= 0 and any(await repository.each(works))
+    if limits.by_arrival:
+        return False
     times = (ms for own in ranges for e in own.segments for ms in (e.oldest_ms, e.latest_ms))
     if not any(time_ms >= 0 and is_expired(limits, time_ms, now_ms) for time_ms in times):
         return False

@@ -16,6 +16,7 @@ from metadata.input.dates import iso
 from metadata.settings import broker_definition, topic_definition
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.tiering import URL
+from metadata.settings.topics import BY_TIMESTAMP, RETENTION_BASIS
 from partitions.client import Client, configs, imports, users
 from partitions.copy import entries, refusals
 from partitions.copy.backup import changes, clients, layout, older_copies, own_credentials
@@ -434,6 +435,8 @@ class BackupRestore:
         acting, plan = self._options.acting, self.plan
         saved = {**defaults}
         saved |= settings.accepted(topic.effective, topic_definition, acting, lambda text: None)
+        basis = defaults.get(RETENTION_BASIS, BY_TIMESTAMP)  # The source's default is not copied.
+        saved[RETENTION_BASIS] = topic.settings.get(RETENTION_BASIS, basis)
         # In this order, because `retention.ms` also rolls the segments of a tiered topic.
         for key in ("retention.ms", "retention.bytes"):
             config = config_of(saved | given)

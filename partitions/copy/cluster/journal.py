@@ -55,6 +55,9 @@ has begun. Once such a topic is open to producers, it counts as promoted."""
 TOPIC_SETTINGS: Final = "topic settings"
 """The section of a mirror's journal that maps a source topic's id to the sets of topic settings,
 each as JSON, that a mirror may have given its copy. Any other value was set by an operator."""
+ARRIVALS: Final = "arrivals"
+"""The section of a mirror's journal that lists, by the source topic's id, the copies that have
+counted their retention from the records' arrival since they were created."""
 DOUBTS: Final = "doubts"
 """The section of a mirror's journal for compacted partitions whose copy may have missed tombstones.
 It maps each to the offset before which they may be missing, until the copy's keys have been

@@ -7,6 +7,7 @@ from typing import Final
 
 from metadata.settings import TOPIC_CONFIGS, ConfigDef
 from metadata.settings.errors import InvalidConfig
+from metadata.settings.topics import RETENTION_BASIS
 from partitions.copy.model import SourceTopic
 
 THROTTLED_REPLICAS: Final = (
@@ -56,11 +57,14 @@ def accepted(
 
 def of_topic(topic: SourceTopic, defaults: Mapping[str, str]) -> dict[str, str]:
     """Return the topic's own settings, plus the inherited ones whose value differs from the
-    target's `defaults`."""
+    target's `defaults`. The target keeps its own `retention.basis`, which its feature level may
+    dictate."""
     differing = {
         name: value
         for name, value in topic.inherited.items()
-        if name in TOPIC_CONFIGS and not is_same(name, value, defaults.get(name))
+        if name in TOPIC_CONFIGS
+        and name != RETENTION_BASIS
+        and not is_same(name, value, defaults.get(name))
     }
     return differing | topic.settings
 

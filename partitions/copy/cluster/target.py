@@ -346,7 +346,7 @@ class ClusterTarget:
             return creating.TopicToCreate(topic, self.replicas_of(topic, brokers), given)
 
         async def send(batch: list[creating.TopicToCreate]) -> dict[str, ClientError]:
-            await self._creating(batch)
+            await self._creating(batch, defaults)
             return await creating.create(self._client, batch, validate_only=validate_only)
 
         self.phase.begin("checking topics" if validate_only else "creating topics", len(absent))
@@ -371,7 +371,9 @@ class ClusterTarget:
             for name, error in errors.items()
         }
 
-    async def _creating(self, batch: Sequence[creating.TopicToCreate]) -> None:
+    async def _creating(
+        self, batch: Sequence[creating.TopicToCreate], defaults: Mapping[str, str]
+    ) -> None:
         """Do nothing. This hook runs just before these copies are created, and a mirror overrides
         it to record that it wrote their settings."""
 

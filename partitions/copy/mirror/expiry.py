@@ -1,7 +1,8 @@
 """Finds the mirrored topics whose retention would delete records as soon as they are promoted.
 
 That can be more than their source deletes. A transaction's marker has the time of its commit, and
-so keeps a segment of old events alive. A copy has no markers.
+so keeps a segment of old events alive. A copy has no markers. The source may also count from the
+records' arrival. If the copy does that, it keeps them longer than the source, and is left alone.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from partitions.client import Client, ClientError, TopicPartition, offsets
 from partitions.copy.batches import read_chunk
 from partitions.copy.model import CopyChunk, OffsetSpan, SourceTopic
 from partitions.copy.phases import for_each
-from partitions.copy.retention import FirstSegment, config_of, retention_ms
+from partitions.copy.retention import FirstSegment, config_of, counts_from_arrival, retention_ms
 from partitions.errors import KafkaError
 from partitions.storage.retention import is_surplus
 
@@ -74,6 +75,7 @@ def _cutoffs(
         TopicPartition(name, number): now_ms - int(age_ms * share)
         for name, topic in topics.items()
         if 0 <= (age_ms := retention_ms(topic.effective)) < now_ms
+        and not counts_from_arrival(topic.effective)
         for number in range(len(topic.partitions))
     }
 

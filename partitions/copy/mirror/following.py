@@ -17,6 +17,7 @@ from partitions.copy.cluster.copy_states import CopyState
 from partitions.copy.cluster.creating import TopicToCreate
 from partitions.copy.cluster.current_broker import latest_metadata
 from partitions.copy.cluster.journal import (
+    ARRIVALS,
     COPIES,
     CURRENT,
     DELAY_TOPICS,
@@ -53,6 +54,7 @@ from partitions.copy.model import (
     TopicSelection,
 )
 from partitions.copy.phases import Phase, for_each
+from partitions.copy.retention import counts_from_arrival
 from partitions.internal_topics import INTERNAL_TOPICS
 
 STALE_MS: Final = 5000
@@ -381,8 +383,13 @@ class MirrorTarget(ClusterTarget):
         await self.journal.catch_up()
         return found
 
-    async def _creating(self, batch: Sequence[TopicToCreate]) -> None:
+    async def _creating(self, batch: Sequence[TopicToCreate], defaults: Mapping[str, str]) -> None:
         await self._settings.claim([(each.source, each.settings) for each in batch])
+        arrivals: dict[str, list[str] | None] = {
+            each.source.id: [] if counts_from_arrival({**defaults, **each.settings}) else None
+            for each in batch
+        }
+        await self.journal.record(ARRIVALS, arrivals)
 
     async def _change_settings(
         self, topic: SourceTopic, own: Mapping[str, str], changes: Mapping[str, str | None]

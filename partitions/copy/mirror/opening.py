@@ -10,11 +10,19 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from metadata.settings.topics import BY_TIMESTAMP, RETENTION_BASIS
 from partitions.client import Client, ClientError, TopicPartition, configs, delays, offsets, results
 from partitions.copy.cluster import copy_states, delay_topics, describing
 from partitions.copy.cluster.copy_states import CopyState
 from partitions.copy.cluster.current_broker import latest_metadata
-from partitions.copy.cluster.journal import DELAY_TOPICS, OPENED, PROMOTED, STATELESS, MirrorJournal
+from partitions.copy.cluster.journal import (
+    ARRIVALS,
+    DELAY_TOPICS,
+    OPENED,
+    PROMOTED,
+    STATELESS,
+    MirrorJournal,
+)
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.mirror import groups
 from partitions.copy.mirror.expiry import exceeded_limits, expiring_early
@@ -153,15 +161,20 @@ class Opening:
         unless an operator has set it in the target. Name the limits that still delete records."""
         copies, originals, key = {}, {}, "retention.ms"
         described = await describing.describe_topics(self._target, states.__contains__)
-        opened = {copy.name: copy for copy in described}
+        opened = {}
         for copy in described:
             state = states[copy.name]
             if original := self._originals.get(state.topic_id):
                 originals[copy.name] = original
             journal = self._journals.get(state.cluster_id)
             topic = original or replace(copy, id=state.topic_id)
+            opened[copy.name] = copy
+            if not journal or state.topic_id not in journal.section(ARRIVALS):
+                # Records that were copied below feature level 12 have only their timestamps.
+                settings = copy.settings | {RETENTION_BASIS: BY_TIMESTAMP}
+                opened[copy.name] = replace(copy, settings=settings)
             if not journal or key not in TopicSettings(journal).foreign(topic, copy.settings):
-                copies[copy.name] = copy
+                copies[copy.name] = opened[copy.name]
 
         async def lift(name: str) -> None:
             await configs.alter(self._target, configs.ConfigOwnerType.TOPIC, {name: {key: "-1"}})

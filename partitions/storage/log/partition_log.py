@@ -26,6 +26,7 @@ from partitions.records import BatchHeader, end_of, parse_header
 from partitions.records.header import plausible
 from partitions.records.scan import hides_time, latest_timestamp
 from partitions.storage import reading, retention
+from partitions.storage.arrivals import saved_arrivals
 from partitions.storage.compaction.adoption import Compactable, DirtySegments, matches
 from partitions.storage.compaction.job import CompactedSegment, CompactionJob
 from partitions.storage.compaction.part import CompactedPart
@@ -46,7 +47,7 @@ from partitions.storage.segment import TAIL_ENTRIES, BatchFile, FilePosition, Se
 from partitions.storage.sidecar import Aborted, Record, Start, Term, Times, Truncate, ZeroEntry
 from partitions.storage.snapshot_install import SnapshotReceiver
 from partitions.storage.snapshot_manifest import SnapshotManifest, encode_recent, manifest_parts
-from partitions.storage.states.controls import Trim
+from partitions.storage.states.controls import Trim, arrival_in
 from partitions.storage.states.transactions import AbortedTransaction
 from partitions.storage.syncing import SyncState, encode_detail
 from partitions.storage.tables.catalog import Catalog
@@ -606,6 +607,9 @@ class PartitionLog:
                     side.append(record := Aborted(entry.index, aborted))
                     active.tables.add(record)
             else:
+                if self._arrives_too_late(active, arrival_in(entry.kind, entry.payload)):
+                    self._write(active, written, data, side, False)
+                    active, data, side, written = self._roll(), [], [], 0
                 side.append(self._zero(active, entry))
         is_direct = (
             may_queue
@@ -655,6 +659,14 @@ class PartitionLog:
                 config.segment_bytes if active.base < self.log_start_offset else active.side_size
             )
         return is_full(config, size + len(entry.payload), first, latest) and self.sync.may_create()
+
+    def _arrives_too_late(self, active: Segment, arrived_ms: int) -> bool:
+        """Return whether batches that arrive then must begin the next segment. Otherwise a stream
+        of equal, old timestamps would keep one segment young until it is full."""
+        if arrived_ms < 0 or not active.size:
+            return False
+        began_ms = max(active.first_timestamp, active.arrival_before(active.base + 1))
+        return is_full(self.config, 0, began_ms, arrived_ms) and self.sync.may_create()
 
     def _new_term(self, entry: Entry) -> Term:
         self.states.term_began()
@@ -729,6 +741,7 @@ class PartitionLog:
         configuration = encode_configuration(self._configuration_at(last.index))
         start = Start(self.birth, last.offset, last.index, last.term, configuration)
         new = Segment(self.files, self.path, start)
+        new.follow(old)
         new.next_point = self.config.index_interval_bytes
         self._segment_producers.rolled(old, new, self.states, self.sync)
         new.side_size = self.sync.create(new.raft_path, new.opening())
@@ -1042,7 +1055,10 @@ class PartitionLog:
         if count is None:
             self.compacted.discard(job.generation)
             return False
+        arrivals = [self.file_at(each.end - 1).arrived_ms for each in files]
         self.compacted.replace(files)
+        for file, arrived_ms in zip(self.compacted.files, arrivals, strict=True):
+            file.arrival_at_base = arrived_ms
         self.sync.names_changed()
         self._manifest = None
         if count:
@@ -1068,8 +1084,10 @@ class PartitionLog:
         """
         epochs, segments = self._runs.epochs(self._meta.position.index), self.compacted.segments
         manifest = partial(SnapshotManifest, self.birth, self._meta, self.log_start_offset, epochs)
-        tier = self.tier
-        return lambda found: manifest_parts(manifest(found.states, segments, tier), found.encoded)
+        tier, arrivals = self.tier, saved_arrivals([*self.compacted.files, self._segments[0]])
+        return lambda found: manifest_parts(
+            manifest(found.states, segments, tier, arrivals), found.encoded
+        )
 
     def _take_garbage(self) -> tuple[Callable[[], bytes], list[str]]:
         """Return a sync job's encoder of `log.snapshot`, and what to delete once it is durable."""

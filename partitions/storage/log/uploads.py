@@ -91,8 +91,9 @@ class UploadPlanner:
         first = (reading.epoch_at(epochs, base)[0], base)
         own = (first, *[epoch for epoch in epochs if base < epoch[1] < scan.end])
         aborted, rest = tuple(scan.found), tuple(further)
+        arrived_ms = log.file_at(scan.end - 1).arrived_ms
         return SegmentUpload(
-            file.log_path, position, size, base, scan.end, has_gaps, own, aborted, rest
+            file.log_path, position, size, base, scan.end, has_gaps, own, aborted, rest, arrived_ms
         )
 
     def _find_aborted(self, base: int, end: int) -> _AbortedScan:
@@ -155,6 +156,7 @@ class UploadPlanner:
         None for no change. It is never beyond the uploaded records, or beyond `end`."""
         log = self._log
         config = replace(log.config, retention_ms=retention_ms, retention_bytes=retention_bytes)
+        config = replace(config, by_arrival=False)  # The records stay in the object store.
         start = max(log.local_start_offset, log.tier.local_start)
         end = min(end, log.tier.end)
         files = chain(log.compacted.files, log.segments)

@@ -44,6 +44,8 @@ class SegmentUpload(NamedTuple):
     further: tuple[tuple[int, str], ...] = ()
     """The upload continues in these files, each given with the number of bytes before it. Replicas
     roll their segments independently, so one remote segment may span several local files."""
+    arrived_ms: int = -1
+    """See `BatchFile.arrived_ms`."""
 
     def locate(self, position: int) -> tuple[str, int, int]:
         """Return the file that has this byte of the upload, the byte's position there, and how many
@@ -96,7 +98,7 @@ class Packer:
         if self._read_bytes == self.size:
             if self._begun or not (self._due == upload.end or upload.has_gaps):
                 raise self._corrupt(f"the batches do not end at offset {upload.end}")
-            if self._max_timestamp < 0:
+            if max(self._max_timestamp, upload.arrived_ms) < 0:
                 self._modified_ms = self._fs.modified_ms(upload.path)
         return data
 
@@ -126,7 +128,7 @@ class Packer:
             serial=name.serial,
             size=self.size,
             max_timestamp=self._max_timestamp,
-            latest_ms=max(self._max_timestamp, self._modified_ms),
+            latest_ms=max(self._max_timestamp, self._modified_ms, upload.arrived_ms),
             index_size=len(index),
             index_crc=crc32c(index),
         )

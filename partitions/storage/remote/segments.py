@@ -73,7 +73,7 @@ class RemoteSegment(NamedTuple):
     size: int
     max_timestamp: int
     latest_ms: int
-    """Retention counts the segment's age from this time."""
+    """The later of the largest timestamp and the records' arrival, as far as that is known."""
     index_size: int
     index_crc: int
     """The CRC32C of the index object. That has the checksums of the batches, so this vouches for

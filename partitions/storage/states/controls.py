@@ -5,7 +5,8 @@ A `Trim` raises the log start offset, for retention or DeleteRecords. A `LeaderC
 leader's time, by which idle producers expire (see `expiry`); it needs feature level 5. Three more
 kinds change the state of tiered storage (`partitions.storage.remote.tier`), and need level 7. A
 `StateControl` has the state of a delay topic (`partitions.delays.control_entries`), and needs level
-8.
+8. An `Arrival` says when the batches after it arrived (`partitions.storage.arrivals`), and needs
+level 12.
 """
 
 from __future__ import annotations
@@ -18,12 +19,14 @@ from typing import NamedTuple
 from partitions.storage.remote.segments import decode_page, encode_page
 from partitions.storage.remote.tier import DropRemote, LocalTrim, TierControl, Uploaded
 from raftlog.errors import CorruptLog
-from raftlog.types import Buffer, Entry
+from raftlog.types import Buffer, Entry, EntryKind
 
 _TRIM = Struct(">BBQ")
 _CLOCK = Struct(">BBqQ")
+_ARRIVAL = Struct(">BBq")
 _VERSION = 1
 _TRIM_KIND, _CLOCK_KIND, _UPLOADED_KIND, _LOCAL_TRIM_KIND, _DROP_KIND, _STATE_KIND = range(1, 7)
+_ARRIVAL_KIND = 7
 CLOCK_SAMPLES_MAX = 64
 """The leader writes its time to the log now and then, so that replicas can expire idle producers. A
 log remembers at most this many of those samples."""
@@ -52,7 +55,27 @@ class StateControl(NamedTuple):
     data: bytes
 
 
-Control = Trim | LeaderClock | StateControl | TierControl
+class Arrival(NamedTuple):
+    """A control entry which says that each batch after it, up to the next such entry, has arrived
+    by `arrived_ms` or by its own timestamp."""
+
+    arrived_ms: int
+
+
+Control = Trim | LeaderClock | StateControl | Arrival | TierControl
+
+
+def encode_arrival(arrived_ms: int) -> bytes:
+    """Encode an `Arrival` as the payload of a CONTROL entry."""
+    return _ARRIVAL.pack(_VERSION, _ARRIVAL_KIND, arrived_ms)
+
+
+def arrival_in(kind: int, payload: Buffer) -> int:
+    """Return the time of an entry that is an `Arrival`, and -1 for any other entry."""
+    if kind == EntryKind.CONTROL and len(payload) == _ARRIVAL.size:
+        if payload[1] == _ARRIVAL_KIND:
+            return int(_ARRIVAL.unpack(payload)[2])
+    return -1
 
 
 def encode_state_control(control: StateControl) -> bytes:
@@ -93,6 +116,8 @@ def decode_control(payload: Buffer) -> Control:
         return Trim(_TRIM.unpack(payload)[2])
     if head == (_CLOCK.size, _VERSION, _CLOCK_KIND):
         return LeaderClock(*_CLOCK.unpack(payload)[2:])
+    if head == (_ARRIVAL.size, _VERSION, _ARRIVAL_KIND):
+        return Arrival(_ARRIVAL.unpack(payload)[2])
     if head == (_TRIM.size, _VERSION, _LOCAL_TRIM_KIND):
         return LocalTrim(_TRIM.unpack(payload)[2])
     if head == (_TRIM.size, _VERSION, _DROP_KIND):
@@ -115,7 +140,8 @@ def spent_controls(controls: Sequence[tuple[int, int, Buffer]]) -> set[int]:
     These are still needed: the `Trim` with the highest log start, the `LeaderClock` that expires
     the most producers, the `LeaderClock` entries whose time has not expired yet, and the last
     `StateControl` of each kind. So are all entries about tiered storage, until `log.snapshot`
-    includes their effect.
+    includes their effect. Of the `Arrival` entries, a segment needs those before its first batch,
+    before its last batch, and after that.
     """
     controls = [each for each in controls if not is_tiering(each[2])]
     states = {payload[2]: index for index, _, payload in controls if payload[1] == _STATE_KIND}
@@ -128,7 +154,11 @@ def spent_controls(controls: Sequence[tuple[int, int, Buffer]]) -> set[int]:
     ]
     expired_below, expiring, _ = max(clocks, default=(0, 0, 0))
     samples = [index for _, index, offset in clocks if offset > expired_below or index > expiring]
+    arrivals = {base: index for index, base, each in found if isinstance(each, Arrival)}
+    last_at_offset = list(arrivals.values())
     needed = {
+        *last_at_offset[:1],
+        *last_at_offset[-2:],
         max(trims, default=(0, 0))[1],
         expiring,
         *samples[-CLOCK_SAMPLES_MAX:],

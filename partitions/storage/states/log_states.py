@@ -11,7 +11,13 @@ from partitions.records import BatchHeader
 from partitions.records.header import CONTROL, TRANSACTIONAL
 from partitions.storage.config import LogConfig
 from partitions.storage.remote.tier import TierControl
-from partitions.storage.states.controls import LeaderClock, PendingControls, StateControl, Trim
+from partitions.storage.states.controls import (
+    Arrival,
+    LeaderClock,
+    PendingControls,
+    StateControl,
+    Trim,
+)
 from partitions.storage.states.expiry import ClockSample, ProducerExpiry
 from partitions.storage.states.producers import ProducerState, ProducerTable
 from partitions.storage.states.transactions import (
@@ -109,7 +115,7 @@ class LogStates:
                 expired_below = max(expired_below, control.expired_below)
             elif isinstance(control, StateControl):
                 self.state_controls[control.kind] = control.data
-            else:
+            elif not isinstance(control, Arrival):
                 changes.append((entry.index, control))
         if expired_below:
             self.producers.expire(expired_below)

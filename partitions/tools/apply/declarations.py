@@ -25,6 +25,9 @@ class DeclaredSettings:
     defaults: Mapping[str, str] = field(default_factory=dict)
     """`quorate apply` sets each of these settings only if the group or topic has no value of its
     own for it."""
+    never_shortens: frozenset[str] = frozenset()
+    """These settings of an existing topic stay as they are if the declared value would delete
+    more."""
 
 
 @dataclass(frozen=True)

@@ -11,6 +11,7 @@ from typing import Final, TypeVar
 from metadata.cluster.feature_levels import DELAY_TOPICS
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.errors import InvalidConfig
+from metadata.settings.retention import deletes_more
 from metadata.settings.table import group_definition, topic_definition
 from partitions.client import ANY, Client, ClientError, topics
 from partitions.client.configs import ConfigOwnerType
@@ -69,6 +70,8 @@ class TopicComparison:
         self._counts = {name: len(partitions) for name, partitions in self._present.items()}
         """Each topic's partition count after the changes planned so far; -1 for the cluster's
         default."""
+        self._effective: dict[ConfigOwner, dict[str, str]] = {}
+        """The settings that do not have their built-in default, also by the brokers' values."""
         self._own = self._settings(GROUP, declared.groups)
         self._own |= self._settings(TOPIC, [x for x in declared.topics if x.name in self._present])
         delay_topics = [each.name for each in declared.topics if each.target]
@@ -121,6 +124,9 @@ class TopicComparison:
         for first in range(0, len(names), delays.TOPICS_PER_REQUEST):
             asked = names[first : first + delays.TOPICS_PER_REQUEST]
             for name, rows in complete(configs.given(self._client, kind, asked, ANY)).items():
+                self._effective[ConfigOwner(kind, name)] = {
+                    row["name"]: row["value"] or "" for row in rows
+                }
                 own = [row for row in rows if row["source"] == kind.name.lower()]
                 found[ConfigOwner(kind, name)] = {row["name"]: row["value"] or "" for row in own}
         return found
@@ -262,17 +268,27 @@ class TopicComparison:
     async def _altering(self, owner: ConfigOwner, wanted: DeclaredSettings) -> list[ApplyStep]:
         own = self._own.get(owner, {})
         missing = {key: value for key, value in wanted.defaults.items() if key not in own}
+        values, staying = {**missing, **wanted.config}, []
+        for key in sorted(wanted.never_shortens & values.keys()):
+            setting = topic_definition(key)
+            present = self._effective.get(owner, {}).get(key, setting.default or "")
+            if deletes_more(setting, values[key], present):
+                warning = (
+                    f"{key} of {owner.name} stays {present}, not {values.pop(key)}: a restart does "
+                    "not shorten a retention, but `quorate apply` and a change of the value do"
+                )
+                staying.append(ApplyStep(wanted.location, [], None, warning))
         rows = [
             Difference(owner.kind.name.lower(), owner.name, "set", key, own.get(key), value)
-            for key, value in {**missing, **wanted.config}.items()
+            for key, value in values.items()
             if not _has(owner, own, key, value)
         ]
         if not rows:
-            return []
+            return staying
         changes = [configs.SettingChange("set", row.setting or "", row.after) for row in rows]
         alter = partial(configs.alter, self._client, owner, changes)
         await alter(validate_only=True)
-        return [ApplyStep(wanted.location, rows, alter)]
+        return [*staying, ApplyStep(wanted.location, rows, alter)]
 
 
 def _staying(topic: DeclaredTopic, what: str, present: int, wanted: int, why: str) -> ApplyStep:

@@ -36,6 +36,8 @@ OURS = (
     "schema.registry.",
     "follower.catch.up.",
     "import.",
+    "retention.basis",
+    "log.retention.basis",
     "log.read.",
     "log.dirs.free.",
     "log.dirs.sync.",

@@ -169,9 +169,12 @@ class Site:
         )
 
 
-def tell(story, *arguments):
+BY_TIMESTAMPS = {"log.retention.basis": "timestamp"}
+
+
+def tell(story, *arguments, settings=None):
     with quiet_logs():
-        site = Site()
+        site = Site(settings=settings)
         site.run(story(site, *arguments))
 
 

@@ -73,7 +73,12 @@ def test_a_killed_restore_knows_its_topics(site):
     "function, right, wrong, test",
     [
         (MirrorTarget._creating, "in batch]", "in batch[:1]]", "test_a_killed_mirror"),
-        (ClusterTarget.create, "await self._creating(batch)", "pass", "test_a_killed_mirror"),
+        (
+            ClusterTarget.create,
+            "await self._creating(batch, defaults)",
+            "pass",
+            "test_a_killed_mirror",
+        ),
         (ClusterTarget.create, " | {imports.SOURCE: copy_state}", "", "test_a_killed_restore"),
     ],
 )

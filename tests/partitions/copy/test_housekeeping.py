@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import pytest
 
 from metadata.input.dates import iso
@@ -23,7 +25,8 @@ from partitions.copy.retention import FirstSegment
 from partitions.records import Record
 from partitions.testing.reading import bounds, latest, visible
 from partitions.testing.transactions import SimCommitter
-from tests.partitions.copy.kit import COMPACTED, SECOND_US, compact, mutate, snapshot, tell, values
+from tests.partitions.copy import kit
+from tests.partitions.copy.kit import COMPACTED, SECOND_US, compact, mutate, snapshot, values
 from tests.partitions.copy.pair import everything
 from tests.partitions.copy.stories import settings_of
 from tests.partitions.copy.test_rewinds import cycles_of
@@ -31,6 +34,7 @@ from tests.partitions.copy.test_rewinds import cycles_of
 T0 = TopicPartition("t", 0)
 HOUR_MS = 3_600_000
 BOTH = pytest.mark.parametrize("kind", ["backup", "mirror"])
+tell = partial(kit.tell, settings=kit.BY_TIMESTAMPS)
 
 
 def kinds(done):

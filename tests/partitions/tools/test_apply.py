@@ -9,6 +9,7 @@ from functools import partial
 
 import pytest
 
+from cli.container import applied_retention
 from cli.exits import ExitCode
 from partitions.client import Address, Client, ClientError, TopicPartition, topics
 from partitions.client.sockets import Sockets
@@ -69,6 +70,40 @@ def test_it_does_what_the_dry_run_shows_and_then_nothing(apply, broker, quorate)
     assert "mails" in quorate("queue", "list").out
     assert "delay.orders" in quorate("delay", "list").out
     assert changes(apply(FILE)) == []
+
+
+@pytest.mark.parametrize("record", [None, b"", b"\xff", b"[1]", b"null"])
+def test_a_containers_restart_shortens_only_what_has_changed(
+    record, apply, quorate, tmp_path, monkeypatch
+):
+    def start(retention):
+        result = apply(f'[topics.orders]\nconfig.retention.ms = "{retention}"')
+        applied_retention.remember(compared[-1], tmp_path)
+        return [row[3] for row in changes(result) if row[1] == "retention.ms"], result.err
+
+    def as_in_a_container(client, declared):
+        compared.append(applied_retention.guarded(declared, tmp_path))
+        return comparing.TopicComparison(client, compared[-1])
+
+    compared = []
+    monkeypatch.setattr(applying, "TopicComparison", as_in_a_container)
+    assert start("5s") == (["5000"], "")
+    assert quorate("topic", "alter", "orders", "-c", "retention.ms=-1").code == 0
+    if record is not None:
+        (tmp_path / applied_retention.FILE_NAME).write_bytes(record)
+    changed, said = start("5s")
+    assert changed == [] and "retention.ms of orders stays -1, not 5000" in said
+    assert start("6s") == (["6000"], "")
+    assert quorate("topic", "alter", "orders", "-c", "retention.ms=1").code == 0
+    assert start("6s") == (["6000"], "")
+
+
+def test_mutant_that_shortens_at_a_restart_is_caught(apply, quorate, tmp_path, monkeypatch):
+    monkeypatch.setattr(comparing, "deletes_more", lambda *given: False)
+    with pytest.raises(AssertionError):
+        test_a_containers_restart_shortens_only_what_has_changed(
+            None, apply, quorate, tmp_path, monkeypatch
+        )
 
 
 def test_it_changes_only_what_the_file_names(apply, broker, quorate):

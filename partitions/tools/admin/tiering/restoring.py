@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from metadata.cluster.acls import AclOperation
-from metadata.cluster.feature_levels import LEVEL_FEATURE, TIERING_UPKEEP
+from metadata.cluster.feature_levels import ARRIVALS, LEVEL_FEATURE, TIERING_UPKEEP
 from metadata.settings.definition import STORED_BYTES_MAX
 from metadata.settings.tiering import (
     ENABLE,
@@ -21,6 +21,7 @@ from metadata.settings.tiering import (
     RESTORE_OFFSETS,
     restored_offsets,
 )
+from metadata.settings.topics import BY_TIMESTAMP, RETENTION_BASIS
 from partitions import wire
 from partitions.client import (
     ALL_ERRORS,
@@ -111,7 +112,8 @@ async def create(
             if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
                 raise
             raise Failed(f"topic {name!r} exists: give another name with --as") from None
-    _warn_of_retention(source, int(settings[RETENTION]))
+    if settings.get(RETENTION_BASIS) == BY_TIMESTAMP or not await _has_level(client, ARRIVALS):
+        _warn_of_retention(source, int(settings[RETENTION]))
 
 
 async def _replicas(client: Client) -> int:

@@ -49,6 +49,38 @@ def refusal(resource: r.ConfigResource, *changes: ConfigChange) -> tuple[ErrorCo
     return caught.value.code, caught.value.message
 
 
+@pytest.mark.parametrize(
+    "resource, name, keeping, deleting",
+    [
+        (TOPIC, "retention.ms", "-1", "1000"),
+        (TOPIC, "cleanup.policy", "compact", "compact,delete"),
+        (ALL, "log.retention.ms", "700000000", "604800000"),
+        (BROKER, "log.cleanup.policy", "compact", "delete"),
+    ],
+)
+def test_replacing_never_shortens_a_retention_that_it_omits(resource, name, keeping, deleting):
+    image = change(with_topic(), resource, ConfigChange(SET, name, keeping))
+    with pytest.raises(MetadataError, match=f"name {name} in the request"):
+        change(image, resource, replace=True)
+    assert change(image, resource, ConfigChange(DELETE, name)).config(resource) == {}
+    image = change(image, resource, ConfigChange(SET, name, deleting), replace=True)
+    assert change(image, resource, replace=True).config(resource) == {}
+
+
+@pytest.mark.parametrize("resource", [ALL, BROKER])
+def test_replacing_compares_with_the_default_of_every_broker(resource):
+    image = change(with_topic(), TOPIC, ConfigChange(SET, "retention.bytes", "2000"))
+    image = change(image, resource, ConfigChange(SET, "log.retention.bytes", "1000"))
+    with pytest.raises(MetadataError, match="from '2000' to '1000'"):
+        change(image, TOPIC, replace=True)
+
+
+def test_mutant_that_resets_an_omitted_retention_is_caught(monkeypatch):
+    monkeypatch.setattr(configs, "deletes_more", lambda *given: False)
+    with pytest.raises(pytest.fail.Exception):
+        test_replacing_never_shortens_a_retention_that_it_omits(TOPIC, "retention.ms", "-1", "1")
+
+
 def test_a_list_is_appended_to_and_subtracted_from() -> None:
     name = "cleanup.policy"
     image = change(with_topic(), TOPIC, ConfigChange(APPEND, name, "delete"))

@@ -1,0 +1,182 @@
+"""Retention counts from a record's arrival, if that is later than its timestamp."""
+
+from __future__ import annotations
+
+import pytest
+
+from metadata.cluster.feature_levels import ARRIVALS, LEVEL_FEATURE
+from metadata.quorum import controller
+from partitions.records import Record, build_batch
+from partitions.replicas.replica import PartitionReplica
+from partitions.storage import arrivals, retention
+from partitions.storage.log.partition_log import PartitionLog
+from partitions.storage.segment import Segment
+from partitions.storage.states import controls
+from partitions.testing import SimCluster
+from tests.partitions.copy.kit import mutate
+from tests.partitions.sim.settings_kit import TOPIC, succeed
+
+SETTINGS = {"log.retention.check.interval.ms": "500", "log.cleaner.backoff.ms": "500"}
+RETENTION_S = 20
+
+
+class Topic:
+    """One partition, whose records are from 1970 unless a test gives their age."""
+
+    def __init__(self, settings=None, nodes=3, **configs):
+        self.cluster = SimCluster(1, nodes, settings=SETTINGS | (settings or {}))
+        self.cluster.start()
+        self.client = self.cluster.client()
+        configs = {"retention_ms": RETENTION_S * 1000} | configs
+        named = {name.replace("_", "."): str(value) for name, value in configs.items()}
+        self.cluster.run(self.client.create_topic("t", 1, min(3, nodes), named))
+        self.began_us = self.cluster.reactor.now_us()
+
+    def produce(self, age_ms=None, size=1, timestamp=1000):
+        if age_ms is not None:
+            timestamp = self.cluster.reactor.wall_ms() - age_ms
+        key = str(self.cluster.reactor.now_us()).encode()
+        batch = build_batch([Record(key=key, value=bytes(size))], base_timestamp=timestamp)
+        self.cluster.run(self.client.produce("t", 0, bytes(batch)))
+
+    def starts_at(self, second):
+        """Return the log start offsets of the replicas, so long after the topic's creation."""
+
+        async def sleep():
+            left_us = self.began_us + int(second * 1e6) - self.cluster.reactor.now_us()
+            assert left_us > 0
+            await self.cluster.sleep(left_us)
+
+        self.cluster.run(sleep())
+        return {replica.log_start_offset for replica in self.replicas()}
+
+    def replicas(self):
+        return list(self.cluster.replicas("t", 0).values())
+
+    def fail_over(self):
+        self.cluster.leader("t", 0).crash()
+        self.starts_at(13)
+        self.cluster.start()
+
+    def restart(self):
+        for broker in self.cluster.brokers.values():
+            broker.crash()
+        self.cluster.start()
+
+    def reassign(self):
+        others = self.cluster.brokers.keys() - self.cluster.replicas("t", 0).keys()
+        self.cluster.run(self.client.reassign("t", 0, sorted(others)))
+        self.starts_at(17)
+        assert self.cluster.replicas("t", 0).keys() == others
+
+
+@pytest.mark.parametrize("timestamp", [1000, -1], ids=["old", "none"])
+@pytest.mark.parametrize("event", ["fail_over", "restart", "reassign"])
+@pytest.mark.parametrize("policy", ["delete", "compact,delete"])
+def test_a_backfill_stays_for_the_retention_and_no_longer(policy, event, timestamp):
+    topic = Topic(nodes=4 if event == "reassign" else 3, cleanup_policy=policy, segment_ms=5000)
+    topic.produce(timestamp=timestamp)
+    assert topic.starts_at(10) == {0}
+    assert {bool(each.log.compacted.files) for each in topic.replicas()} == {policy != "delete"}
+    getattr(topic, event)()
+    assert topic.starts_at(RETENTION_S - 0.1) == {0}
+    assert topic.starts_at(RETENTION_S + 2) == {1}
+
+
+def test_a_stream_of_old_timestamps_rolls_and_expires():
+    topic = Topic(segment_ms=5000)
+    for second in range(1, 41):
+        topic.produce()
+        (start,) = topic.starts_at(second)
+        assert second - RETENTION_S - 7 <= start <= max(0, second - RETENTION_S)
+        if second % 12 == 0:
+            topic.restart()
+    assert len(topic.replicas()[0].log.controls()) < 20
+
+
+def test_a_segment_keeps_its_arrival_when_the_one_with_the_entry_is_deleted():
+    topic = Topic(segment_bytes=1024)
+    topic.produce(size=800)
+    topic.produce(size=800)
+    assert [len(each.controls()) for each in topic.replicas()[0].log.segments] == [1, 0]
+    topic.cluster.run(topic.client.delete_records("t", 0, 1))
+    topic.starts_at(3)
+    topic.restart()
+    assert topic.starts_at(RETENTION_S - 0.1) == {1}
+    assert topic.starts_at(RETENTION_S + 2) == {2}
+
+
+def test_a_later_timestamp_counts_and_needs_no_entry():
+    topic = Topic()
+    topic.produce(age_ms=0)
+    topic.produce(age_ms=-5000)
+    assert topic.starts_at(RETENTION_S + 4) == {0}
+    assert not any(each.log.controls() for each in topic.replicas())
+    assert topic.starts_at(RETENTION_S + 7) == {2}
+
+
+@pytest.mark.parametrize(
+    "settings, configs, start",
+    [
+        ({}, {"retention_basis": "timestamp"}, 1),
+        ({"unsafe.kafka.defaults": "true"}, {}, 1),
+        ({"unsafe.kafka.defaults": "true"}, {"retention_basis": "arrival"}, 0),
+    ],
+)
+def test_timestamps_can_be_chosen(settings, configs, start):
+    topic = Topic(settings, **configs)
+    topic.produce()
+    assert topic.starts_at(2) == {start}
+
+
+def test_a_change_to_timestamps_applies_to_stored_records():
+    topic = Topic()
+    topic.produce()
+    succeed(topic.cluster, TOPIC, "t", ("set", "retention.basis", "timestamp"))
+    assert topic.starts_at(3) == {1}
+
+
+def test_records_from_before_the_upgrade_expire_as_they_would_have(monkeypatch):
+    monkeypatch.setattr(controller, "LEVEL_MAX", ARRIVALS - 1)
+    topic = Topic(segment_ms=5000)
+    topic.produce(age_ms=10_000)
+    topic.starts_at(1)
+    assert not any(each.log.controls() for each in topic.replicas()), "0.12.0 can read the log"
+    topic.cluster.run(topic.client.update_features(LEVEL_FEATURE, ARRIVALS))
+    topic.starts_at(2)
+    topic.produce()
+    topic.restart()
+    assert topic.starts_at(9.9) == {0}
+    assert topic.starts_at(12) == topic.starts_at(RETENTION_S + 1.9) == {1}
+    assert topic.starts_at(RETENTION_S + 4) == {2}
+
+
+def backfill(policy, event):
+    return lambda: test_a_backfill_stays_for_the_retention_and_no_longer(policy, event, 1000)
+
+
+STREAM = test_a_stream_of_old_timestamps_rolls_and_expires
+MUTANTS = [
+    (retention._local_ms, "if config.by_arrival", "if False", backfill("delete", "restart")),
+    (PartitionReplica._record_arrival, "now_ms > self._arrival_ms", "self._arrival_ms < 0", STREAM),
+    (PartitionLog._arrives_too_late, "arrived_ms < 0", "True", STREAM),
+    (controls.spent_controls, "*last_at_offset[-2:],", "", STREAM),
+    (PartitionLog.adopt, "base = arrived_ms", "base = -1", backfill("compact,delete", "restart")),
+    (arrivals.saved_arrivals, ">= 0", "< 0", backfill("compact,delete", "reassign")),
+    (
+        Segment.follow,
+        "previous.arrival_before(previous.end_offset + 1)",
+        "-1",
+        test_a_segment_keeps_its_arrival_when_the_one_with_the_entry_is_deleted,
+    ),
+]
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize(
+    "function, right, wrong, test", MUTANTS, ids=[each[0].__qualname__ for each in MUTANTS]
+)
+def test_mutant_is_caught(function, right, wrong, test, monkeypatch):
+    mutate(monkeypatch, function, right, wrong)
+    with pytest.raises(AssertionError):
+        test()
