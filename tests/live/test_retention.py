@@ -90,7 +90,7 @@ def test_a_partition_keeps_to_its_size(eager: Cluster) -> None:
 
 def test_what_is_too_old_goes(eager: Cluster) -> None:
     now_ms = int(time.time() * 1000)
-    create(eager, "old", retention_ms="3600000")
+    create(eager, "old", retention_ms="3600000", retention_basis="timestamp")
     produce(eager, "old", 0, 1000, timestamp_ms=now_ms - 2 * 3_600_000)
     produce(eager, "old", 1000, 1500, timestamp_ms=now_ms)
     client = ConfluentClient(eager.bootstrap)

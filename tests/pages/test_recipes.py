@@ -94,7 +94,8 @@ def test_erasing_a_customer(site):
     assert point["users"]
     search = "grep -rl --exclude-dir wal 'Elm Street' backup objects /var/lib/quorate"
     wait_for(lambda: not machine.run(f"{search} || true"), SOON_S, "the last copy's deletion")
-    machine.run('quorate topic create later -p 3; echo "$old" | quorate produce later --input json')
+    machine.run("quorate topic create later -p 3 -c retention.basis=timestamp")
+    machine.run('echo "$old" | quorate produce later --input json')
     read = "quorate consume {} --until-end --value-encoding base64"
     old = b64encode(b"Ash Road").decode()
     wait_for(lambda: old not in machine.run(read.format("later")), SOON_S, "the default retention")

@@ -36,7 +36,8 @@ def test_the_strongest_layer_that_has_a_value_is_in_force() -> None:
     assert rig.live.integer(NAME) == 2
     assert not rig.set("2", "9"), "another broker's"
     assert rig.live.integer(NAME) == 2
-    assert rig.live.layers() == ({NAME: "2"}, {NAME: "3"}, {NAME: "4"})
+    static = {NAME: "4", "log.retention.basis": "timestamp"}  # as below feature level 12
+    assert rig.live.layers() == ({NAME: "2"}, {NAME: "3"}, static)
     assert rig.set("1", None) and rig.set("", None)
     assert rig.live.integer(NAME) == 4
     assert Rig({}).live.integer(NAME) == 300_000
