@@ -7,6 +7,7 @@ variables.
 from __future__ import annotations
 
 import os
+import secrets
 import socket
 from collections.abc import Mapping
 from contextlib import suppress
@@ -26,7 +27,13 @@ from metadata.input.files import SETTINGS, read_text
 from metadata.input.settings_files import as_text, parse_settings, read_settings
 from metadata.settings.addresses import Endpoint, parse_voters
 from metadata.settings.environment import is_injected, kafka_variables, setting_name
-from metadata.settings.kafka.listeners import ADVERTISED, BOOTSTRAP, LISTENERS, VOTERS
+from metadata.settings.kafka.listeners import (
+    ADVERTISED,
+    BOOTSTRAP,
+    INTER_PROTOCOL,
+    LISTENERS,
+    VOTERS,
+)
 from metadata.settings.kafka.variables import read_variables
 from metadata.settings.loading import (
     ENVIRONMENT_PREFIX,
@@ -34,6 +41,7 @@ from metadata.settings.loading import (
     InvalidSettings,
     environment_name,
 )
+from metadata.settings.peers import would_demand_login
 from metadata.settings.table import ALIASES
 from partitions.tools.errors import Invalid
 from raftlog.addresses import is_loopback, join
@@ -117,7 +125,8 @@ def read_container(config: Path | None, environment: Mapping[str, str]) -> Conta
     }
     in_file, properties = _in_file(config)
     config = None if properties else config
-    above = {name: text for name, text in in_file.items() if name == "peer.secret"} | own
+    of_peers = ("peer.secret", "unsafe.open.peers")
+    above = {name: text for name, text in in_file.items() if name in of_peers} | own
     kafkas = read_variables(environment, above, host, _read, properties)
     if problems := kafkas.translation.problems(kafkas.spelled):
         raise Invalid(str(InvalidSettings(tuple(problems))))
@@ -131,6 +140,8 @@ def read_container(config: Path | None, environment: Mapping[str, str]) -> Conta
     added |= {name: text for name, text in _defaults(given, host).items() if name not in given}
     factors = _internal_factors(given)
     added |= factors
+    if draws_secret := _needs_own_secret(given | added):
+        added["peer.secret"] = secrets.token_hex(16)
     dropped = kafka_variables(environment)
     result = {name: text for name, text in environment.items() if name not in dropped}
     result |= {environment_name(name): text for name, text in added.items()}
@@ -142,6 +153,11 @@ def read_container(config: Path | None, environment: Mapping[str, str]) -> Conta
         warnings.append(
             f"the state of groups and transactions gets as many replicas as there are voters: "
             f"{factors[INTERNAL_FACTORS[0]]}. With more brokers, set {', '.join(factors)}"
+        )
+    if draws_secret and not is_loopback(settings.peer_listener.host):
+        warnings.append(
+            "no other broker can join this one, because clients have to log in and brokers have no "
+            "secret. To change that, set peer.secret (QUORATE_PEER_SECRET) on all brokers"
         )
     return Container(
         settings,
@@ -198,6 +214,19 @@ def _defaults(given: Mapping[str, str], host: str) -> dict[str, str]:
             if str(voter.node) == given.get("node.id", found["node.id"]):
                 host, port = voter.host, voter.port
     return found | {"peer.listener": f":{port}", "peer.advertised.listener": join(host, port)}
+
+
+def _needs_own_secret(given: Mapping[str, str]) -> bool:
+    """Return whether the container is a cluster by itself, with logins and an unprotected peer
+    port. A random secret closes that port, and only the container's own workers need to know it."""
+    voters = [each.partition("@")[0].strip() for each in given.get(VOTERS, "").split(",") if each]
+    is_alone = voters == [given["node.id"]] if voters else not given.get(BOOTSTRAP)
+    has_chosen = (
+        given.get("peer.secret")
+        or "unsafe.open.peers" in given
+        or given.get(INTER_PROTOCOL, "").upper() == "SSL"
+    )
+    return is_alone and not has_chosen and would_demand_login(given)
 
 
 def _internal_factors(given: Mapping[str, str]) -> dict[str, str]:

@@ -15,7 +15,7 @@ from metadata.cluster.records import ScramCredentialSet
 from metadata.settings import workers
 from partitions.tools.errors import PreconditionFailed
 from partitions.tools.provisioning.first_users import first_users
-from partitions.tools.provisioning.formatting import format_directory
+from partitions.tools.provisioning.formatting import format_directory, refuse_weak_secret
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import FILE_NAME, Properties, read_properties, verify_properties
 
@@ -66,7 +66,10 @@ def format_once(container: Container, wanted: Properties) -> Properties:
     # The waiting container and `quorate container bootstrap` may both get here, hence the lock.
     with _locked(container.data):
         if formatted(container) is None:
-            first = users(container) if wanted.replica in wanted.founders else ()
+            first: tuple[ScramCredentialSet, ...] = ()
+            if wanted.replica in wanted.founders:
+                refuse_weak_secret(container.settings)
+                first = users(container)
             format_directory(container.data, wanted, ignore_formatted=False, users=first)
     return read_properties(OsFileSystem(container.data))
 

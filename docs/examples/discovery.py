@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import sys
 from collections.abc import Awaitable, Callable
 
@@ -10,6 +11,7 @@ from quorate.store import LeaseLost, LeaseNotFound, OutcomeUnknown, Unavailable,
 
 # python discovery.py 10.0.0.1:7001,10.0.0.2:7001,10.0.0.3:7001 api-1 10.0.0.7:8000
 MEMBERS, NAME, ADDRESS = sys.argv[1:]
+SECRET = os.environ.get("QUORATE_META_SECRET", "")
 
 
 async def register(store: aio.Store) -> None:
@@ -42,7 +44,7 @@ async def retry(job: Callable[[aio.Store], Awaitable[None]], store: aio.Store) -
 
 
 async def main() -> None:
-    async with aio.connect(MEMBERS) as store, asyncio.TaskGroup() as tasks:
+    async with aio.connect(MEMBERS, secret=SECRET) as store, asyncio.TaskGroup() as tasks:
         for job in (register, print_services, print_primary):
             tasks.create_task(retry(job, store))
 

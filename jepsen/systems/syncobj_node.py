@@ -30,7 +30,7 @@ def registers(engine: str, bind: str, address: str, peers: list[str]) -> Any:
 
     class Registers(syncobj.SyncObj):  # type: ignore[misc, name-defined]
         def __init__(self) -> None:
-            super().__init__(address, peers, syncobj.SyncObjConf(bindAddress=bind))
+            super().__init__(address, peers, syncobj.SyncObjConf(bindAddress=bind, unsafeOpen=True))
             self.values: dict[str, Any] = {}
 
         @syncobj.replicated  # type: ignore[untyped-decorator]

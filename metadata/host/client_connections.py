@@ -327,30 +327,33 @@ class StoreGuests:
     async def _admit(self, sock: socket.socket, hello: bytes) -> Guest:
         protection = self.connections.protection
         secret, alternate = protection.secret, protection.alternate_secret
-        if _says(hello, "member"):
+        is_optional = protection.secret_optional
+        if _field(hello, "member") is True:
             secret, alternate = protection.peer_secret, protection.alternate_peer_secret
+            is_optional = protection.peer_secret_optional
+        demanded = b"" if is_optional and not _field(hello, "nonce") else secret.encode()
         mine = encode_hello(
             cluster=self._cluster_id,
             restored=is_successor(self._cluster_id),
-            nonce=draw_nonce(secret.encode()),
+            nonce=draw_nonce(demanded),
             refusal=self.refusal,
         )
         try:
-            decode_hello(hello, secret.encode())
+            decode_hello(hello, demanded)
         except PeerFault:
             sock.sendall(mine)  # so that the other side can report the reason
             raise
         if len(self.connections) >= guests_max():
             raise PeerFault(f"{guests_max()} clients are already connected")
-        sock.sendall(await demand_proof(sock, secret.encode(), hello, mine, alternate.encode()))
-        user = "" if _says(hello, "login") else protection.user(sock)
+        sock.sendall(await demand_proof(sock, demanded, hello, mine, alternate.encode()))
+        user = "" if _field(hello, "login") is True else protection.user(sock)
         return Guest(protection.admits_member(sock, secret), user)
 
 
-def _says(hello: bytes, field: str) -> bool:
+def _field(hello: bytes, name: str) -> object:
     with suppress(PeerFault):
-        return _fields(hello).get(field) is True
-    return False
+        return _fields(hello).get(name)
+    return None
 
 
 def guests_max(most: int = GUESTS_MAX) -> int:

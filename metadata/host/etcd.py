@@ -145,10 +145,18 @@ async def start(
     advertise = text_option("advertise", advertise) and client_url(advertise)
     chosen = tls if isinstance(tls, Tls) else protection.tls if tls else None
     context = None if chosen is None else etcd_context(chosen)
-    if protection.secret and not (is_loopback(name or LOOPBACK) or (context and context.verifies)):
+    is_local = is_loopback(name or LOOPBACK)
+    if protection.secret and not (is_local or (context and context.verifies)):
         raise Misconfigured(
             "this store has a secret, which clients of etcd's API do not present: serve the API on "
-            f"{LOOPBACK}, require certificates, or give the members a peer_secret instead"
+            f"{LOOPBACK}, or require certificates"
+        )
+    if not (is_local or context or protection.unsafe_open):
+        raise Misconfigured(
+            f"whoever reaches etcd's API at {join(name, port)} could read and change all keys: "
+            f"serve it on {LOOPBACK}, or require certificates (tls=; --cert-file and "
+            "--client-cert-auth). Opening the store with unsafe_open=True (--unsafe-open) leaves "
+            "the port open"
         )
     listener, mesh = await listen(name or LOOPBACK, port), host.mesh
     assert mesh is not None

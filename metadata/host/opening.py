@@ -32,7 +32,7 @@ from metadata.store.membership import check_address
 from metadata.store.state.machine import ENTRY_BYTES_MAX, GROUP, ReplicatedObjects, StoreMachine
 from metadata.store.state.members import ListedMember
 from metadata.store.tls import Tls
-from raftlog.addresses import is_loopback, split
+from raftlog.addresses import is_loopback, join, split
 from raftlog.backoff import Backoff
 from raftlog.boundary import PeriodicTask
 from raftlog.disk.properties import DirectoryLock
@@ -112,6 +112,7 @@ class _Opened:
         self.member.membership.on_present = self._use_addresses
         mesh = self.host.mesh
         assert mesh is not None
+        mesh.accepts_plain = self._protection.has_derived_certificate
         guests = mesh.guests = guests_of(
             self.member, properties.cluster_id, mesh.run_pass, Complaints(reactor), self._protection
         )
@@ -236,6 +237,9 @@ async def open_store(
     alternate_secret: str = "",
     alternate_peer_secret: str = "",
     on_failure: Callable[[Closed], object] | None = None,
+    secret_optional: bool = False,
+    peer_secret_optional: bool = False,
+    unsafe_open: bool = False,
 ) -> AsyncIterator[LocalStore]:
     """Run a member of a store during an `async with` block.
 
@@ -249,6 +253,10 @@ async def open_store(
     - With a `secret`, members and clients authenticate each other when they connect. With a
       `peer_secret`, members use that one among themselves. Only `tls` encrypts the traffic.
     - `alternate_secret` and `alternate_peer_secret` are accepted too, while a secret is rotated.
+    - With `secret_optional` and `peer_secret_optional`, those who have no such secret are accepted
+      too, while a running store gets its first one.
+    - A member that does not listen on loopback needs `secret` or `tls`. With `unsafe_open`, it and
+      its port for etcd's API start without, and serve everybody who reaches them.
     - `listen` is the address to bind, if `address` is not one of this machine (containers, NAT).
     - With `sync=False`, writes do not wait for the disk, so a power loss may lose acknowledged
       ones.
@@ -259,7 +267,7 @@ async def open_store(
       block waits up to 5 s for it at its end; `quorate.store.blocking` refuses it. `sys.exit` in
       the callback ends the program. With `quorate.store.blocking`, the program gets 5 s to end by
       itself, with its own exit code, and is then ended without cleanup, as by `os._exit`.
-    - `objects` is for `quorate.store.syncobj`.
+    - `objects` is for `quorate.store.syncobj`, whose members also encrypt with their `secret`.
     """
     require_trio("open")
     directory = Path(arguments.path("directory", directory)).absolute()  # noqa: ASYNC240
@@ -275,6 +283,17 @@ async def open_store(
         raise arguments.wrong_type("on_failure", "a function", on_failure)
     protection = Protection.of_member(secret, peer_secret, tls)
     protection.accept_also(alternate_secret, alternate_peer_secret)
+    protection.make_optional(secret_optional, peer_secret_optional)
+    protection.unsafe_open = arguments.flag("unsafe_open", unsafe_open)
+    if not (secret or tls or unsafe_open or is_loopback(where[0])):
+        raise Misconfigured(
+            f"whoever reaches {join(*where)} could read and change all keys. Give members and "
+            "clients TLS, or a secret (secret=, QUORATE_META_SECRET), with secret_optional=True "
+            "(--secret-optional) while some still run without it. unsafe_open=True (--unsafe-open) "
+            "leaves the port open"
+        )
+    if objects is not None and secret and tls is None:
+        await protection.derive_certificate()
     if protection.accepting is not None:
         protection.accepting.advertised_hosts = [split(address)[0]]
     if tls is not None and not tls.trusted_ca_file and {*peers} - {address}:
@@ -288,8 +307,10 @@ async def open_store(
             wal_part_bytes=_file_bytes(limits.quota_bytes // 4, WAL_SEGMENT_BYTES),
             secret=protection.peer_secret,
             sync=sync,
-            tls=protection if tls else None,
+            tls=protection if protection.accepting else None,
             alternate_secret=protection.alternate_peer_secret,
+            secret_optional=protection.peer_secret_optional,
+            unsafe_open=unsafe_open,
         )
         others = StorePeers(host.fs, host, address, moved, is_syncobj=objects is not None)
         return _Opened(host, others, limits, protection, objects, is_loopback(where[0]))

@@ -26,6 +26,9 @@ class OpenOptions(TypedDict, total=False):
     moved: Mapping[str, str] | None
     alternate_secret: str
     alternate_peer_secret: str
+    secret_optional: bool
+    peer_secret_optional: bool
+    unsafe_open: bool
     on_failure: Callable[[Closed], object] | None
 
 

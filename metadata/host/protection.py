@@ -13,6 +13,7 @@ import socket
 import ssl
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
@@ -21,6 +22,7 @@ from metadata.store import arguments
 from metadata.store.tls import MEMBER_URI, Tls
 from raftlog.errors import Misconfigured, PeerFault
 from raftlog.host.mesh import listed_names
+from raftlog.host.threads import in_thread
 from raftlog.host.tls_context import HTTP_VERSIONS, Pem, TlsContext, TlsOptions, follow_files
 from raftlog.host.tls_session import HANDSHAKE_RECORD, NotTls, TlsSession
 from raftlog.host.tls_socket import TlsSocket
@@ -44,6 +46,10 @@ class Protection:
         self.alternate_secret = self.alternate_peer_secret = ""
         """What the other side may present instead of the main secrets, while those are being
         rotated. The first is for clients, and the second for members."""
+        self.secret_optional = self.peer_secret_optional = False
+        """Whether clients, or members, may also come without a secret."""
+        self.unsafe_open = False
+        """Whether ports on a network may have neither a secret nor TLS."""
         self.is_member = False
         """True if this process connects to others as a member, not as a client."""
         self.authenticates = False
@@ -54,6 +60,9 @@ class Protection:
         self.followed: list[TlsContext] = []
         """The contexts that `follow_files` renews together."""
         self.required = True
+        self.has_derived_certificate = False
+        """Whether the certificate is derived from the secret. Clients and earlier releases have
+        none, and may still dial without TLS. Members never do, so nobody can make them."""
         self.tls: Tls | None = None
         """The options that a member was opened with."""
         self._names_users = False
@@ -102,6 +111,25 @@ class Protection:
                 "peer_secret with alternate_peer_secret"
             )
 
+    def make_optional(self, secret: bool, peer_secret: bool) -> None:
+        """Choose whether a member also accepts clients (`secret`) and members (`peer_secret`) that
+        have no secret. If both use the same secret, the first argument covers both."""
+        self.secret_optional = arguments.flag("secret_optional", secret)
+        is_shared = self.peer_secret == self.secret
+        peer_secret = arguments.flag("peer_secret_optional", peer_secret)
+        self.peer_secret_optional = peer_secret or (self.secret_optional and is_shared)
+
+    async def derive_certificate(self) -> None:
+        """Encrypt the connections between members, with a certificate made from their secret."""
+        from metadata.host.password_certificate import derive  # needs the extra `syncobj`
+
+        key, certificate = await in_thread(partial(derive, self.peer_secret))
+        own, trusted = Pem("password", text=key + certificate), Pem("password", text=certificate)
+        options = TlsOptions("", (own,), trusted, read_pem, versions=["TLSv1.3"])
+        self.accepting = TlsContext(options, ssl.CERT_REQUIRED)
+        self.dialling = TlsContext(options, ssl.CERT_REQUIRED, server=False)
+        self.has_derived_certificate = True
+
     @classmethod
     def of_broker(cls, secret: str, context: TlsContext | None) -> Protection:
         """Build the security settings (shared secret and TLS) for the port on which a Kafka broker
@@ -115,10 +143,15 @@ class Protection:
         """Return whether it is impossible for a client to pose as a member of the store. That is so
         if members need a certificate or a secret that clients lack, or if members do not use this
         port at all."""
-        encrypts = self.accepting is not None and self.required
+        if self._demands_tls or not self._members_connect:
+            return True
         of_clients = {self.secret, self.alternate_secret or self.secret}
         of_members = {self.peer_secret, self.alternate_peer_secret or self.peer_secret}
-        return encrypts or of_members.isdisjoint(of_clients) or not self._members_connect
+        return of_members.isdisjoint(of_clients) and not self.peer_secret_optional
+
+    @property
+    def _demands_tls(self) -> bool:
+        return self.accepting is not None and self.required and not self.has_derived_certificate
 
     async def follow_files(self) -> NoReturn:
         """Reload the certificates whenever their files are renewed, until cancelled."""
@@ -156,7 +189,7 @@ class Protection:
         from then on. `sock` must be readable. Raises PeerFault and OSError."""
         if self.accepting is None:
             return sock
-        if not self.required and sock.recv(1, socket.MSG_PEEK) != bytes([HANDSHAKE_RECORD]):
+        if not self._demands_tls and sock.recv(1, socket.MSG_PEEK) != bytes([HANDSHAKE_RECORD]):
             return sock
         try:
             return await _after_handshake(TlsSocket(sock, self.accepting.current, server=True))
@@ -167,7 +200,13 @@ class Protection:
         """Perform the client's TLS handshake with the member at `host`, and return the encrypted
         socket. A member also checks that the other side has a member's certificate."""
         secured = TlsSocket(sock, self.context(server=False), server=False, host=host)
-        await _after_handshake(secured)
+        try:
+            await _after_handshake(secured)
+        except PeerFault as error:
+            if self.has_derived_certificate:
+                problem = "it has a different password or none, or runs 0.12.0 or earlier"
+                raise PeerFault(problem) from error
+            raise
         try:
             if self.is_member:
                 self.check(secured.session)

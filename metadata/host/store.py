@@ -380,7 +380,8 @@ class Store(AuthMethods):
         Only a member can do this (`quorate.store.open`), and it needs the extra `etcd`
         (docs/start/install.md).
 
-        - `address` is host:port, or a port on this machine's loopback interface.
+        - `address` is host:port, or a port on this machine's loopback interface. Other addresses
+          need TLS, unless the store was opened with `unsafe_open`.
         - `tls` is True for the member's own certificates, if it has any, False for none, or a `Tls`
           with other certificates.
         - `advertise` is the URL that the list of members gives to clients, if they do not reach
@@ -391,8 +392,8 @@ class Store(AuthMethods):
         )
 
     async def serve_metrics(self, address: str | int) -> str:
-        """Serve `/metrics` and the health probes, without TLS, and return the URL. The address and
-        the requirements are those of `serve_etcd`."""
+        """Serve `/metrics` and the health probes, without TLS, and return the URL. As for
+        `serve_etcd`, a port alone means loopback, and only a member with the extra can do this."""
         raise TypeError("only a member has metrics: call this on a store from `quorate.store.open`")
 
     # --- members

@@ -193,8 +193,9 @@ LISTENERS: tuple[ConfigDef, ...] = (
     ConfigDef(
         "peer.secret",
         password(Pattern(r"[!-~]{1,256}", "up to 256 ASCII characters without spaces")),
-        "Shared secret with which brokers authenticate each other. Set the same long random value "
-        "on all brokers, or on none. It does not encrypt the traffic: use "
+        "Shared secret with which brokers authenticate each other. Set the same random value on "
+        "all brokers: `quorate storage random-id` generates one, and a new cluster needs at least "
+        "16 characters. It does not encrypt the traffic: use "
         "`security.inter.broker.protocol` for that.",
         kafka=False,
     ),
@@ -229,7 +230,29 @@ LISTENERS: tuple[ConfigDef, ...] = (
         boolean(default=False),
         "Let any program that knows the cluster id join as a broker, without authentication. "
         "Unless this, `security.inter.broker.protocol=SSL` or `peer.secret` is set, "
-        "`peer.listener` must be a loopback address.",
+        "`peer.listener` must be a loopback address, and no listener may demand a login.",
+        kafka=False,
+    ),
+    ConfigDef(
+        "unsafe.peer.secret.optional",
+        boolean(default=False),
+        "Also accept brokers that have no `peer.secret`, while a running cluster gets its first "
+        "one.",
+        kafka=False,
+    ),
+    ConfigDef(
+        "unsafe.open.store",
+        boolean(default=False),
+        "Serve the key-value store to everybody who reaches its ports. Without this, "
+        "`store.listener` needs a loopback address, TLS or `store.secret`, and "
+        "`store.etcd.listener` a loopback address or TLS.",
+        kafka=False,
+    ),
+    ConfigDef(
+        "unsafe.store.secret.optional",
+        boolean(default=False),
+        "Also accept clients that have no `store.secret`, while a running store gets its first "
+        "one.",
         kafka=False,
     ),
     ConfigDef(

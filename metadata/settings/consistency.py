@@ -11,6 +11,7 @@ from metadata.settings.authentication import SASL_PROTOCOLS, authentication_prob
 from metadata.settings.definition import ConfigValue
 from metadata.settings.effective import BrokerLayers, broker_value, group_limits, group_value
 from metadata.settings.groups import OF_ONE_GROUP
+from metadata.settings.peers import GENERATE_SECRET, demands_login
 from metadata.settings.security import client_auth, listener_name, listener_value, protocols_of
 from metadata.settings.workers import STORE_LISTENERS, worker_problems
 from raftlog.addresses import is_loopback
@@ -32,6 +33,7 @@ def inconsistencies(values: Mapping[str, ConfigValue]) -> list[str]:
     return [
         *_addresses(values),
         *_http_security(values),
+        *_store_security(values),
         *_peer_security(values),
         *_orders(values),
         *worker_problems(values),
@@ -141,18 +143,37 @@ def _http_security(values: Mapping[str, Any]) -> Iterator[str]:
             yield "listener.security.protocol.map: ADMIN can only be SSL with broker.workers = 1"
         else:
             yield from _certificates(values, name, protocol)
-    yield from _etcd_beside_secret(values, protocols.get(ETCD) == "SSL")
 
 
-def _etcd_beside_secret(values: Mapping[str, Any], tls: bool) -> Iterator[str]:
-    etcd = values["store.etcd.listener"]
-    if not etcd or not values["store.secret"] or is_loopback(parse_address(etcd)[0]):
-        return
-    if not tls or listener_value(values, ETCD, "ssl.client.auth") != "required":
+def _is_on_network(address: str | None) -> bool:
+    return bool(address and not is_loopback(parse_address(address)[0]))
+
+
+def _store_security(values: Mapping[str, Any]) -> Iterator[str]:
+    protocols, secret = protocols_of(values), values["store.secret"]
+    may_be_open = values["unsafe.open.store"]
+    is_protected = secret or protocols.get(STORE) == "SSL"
+    if _is_on_network(values["store.listener"]) and not (is_protected or may_be_open):
         yield (
-            "store.etcd.listener: clients of etcd's API do not present store.secret. Use a "
-            "loopback address, or require certificates: ETCD:SSL in "
-            "listener.security.protocol.map, and listener.name.etcd.ssl.client.auth=required"
+            "store.listener: whoever reaches it could read and change all keys. Set store.secret "
+            "(with unsafe.store.secret.optional=true until all clients have it), or require "
+            "certificates: STORE:SSL in listener.security.protocol.map, and "
+            "listener.name.store.ssl.client.auth=required. unsafe.open.store=true leaves the port "
+            "open"
+        )
+    if not _is_on_network(values["store.etcd.listener"]):
+        return
+    tls = protocols.get(ETCD) == "SSL"
+    cure = (
+        "Use a loopback address, or require certificates: ETCD:SSL in "
+        "listener.security.protocol.map, and listener.name.etcd.ssl.client.auth=required"
+    )
+    if secret and not (tls and listener_value(values, ETCD, "ssl.client.auth") == "required"):
+        yield f"store.etcd.listener: clients of etcd's API do not present store.secret. {cure}"
+    elif not (tls or may_be_open):
+        yield (
+            f"store.etcd.listener: whoever reaches it could read and change all keys. {cure}. "
+            "unsafe.open.store=true leaves the port open"
         )
 
 
@@ -160,12 +181,20 @@ def _peer_security(values: Mapping[str, Any]) -> Iterator[str]:
     host, _ = parse_address(values["peer.listener"])
     if values["security.inter.broker.protocol"] == "SSL":
         yield from _certificates(values, "PEER", "SSL", verifies=True)
-    elif not (is_loopback(host) or values["peer.secret"] or values["unsafe.open.peers"]):
-        yield (
-            f"peer.listener: whoever reaches {host or 'this port'} could join as a broker. Set "
-            "security.inter.broker.protocol=SSL or peer.secret on all brokers. "
-            "unsafe.open.peers=true leaves the port open"
-        )
+        return
+    if values["peer.secret"] or values["unsafe.open.peers"]:
+        return
+    if not is_loopback(host):
+        who = f"whoever reaches {host or 'this port'}"
+    elif demands_login(values):
+        who = "clients have to log in, but any user of this machine"
+    else:
+        return
+    yield (
+        f"peer.listener: {who} could join as a broker. Set the same peer.secret on all brokers "
+        f"({GENERATE_SECRET}), with unsafe.peer.secret.optional=true while some still run without "
+        "it. Or set security.inter.broker.protocol=SSL. unsafe.open.peers=true leaves the port open"
+    )
 
 
 def _peer_address(values: Mapping[str, Any]) -> Iterator[str]:

@@ -10,6 +10,7 @@ from itertools import combinations
 
 from metadata.settings.addresses import Endpoint, VoterAddress
 from metadata.settings.loading import BrokerSettings
+from metadata.settings.peers import GENERATE_SECRET, weak_secret
 from raftlog.addresses import is_loopback, is_name, join, normal_host, split
 
 Resolve = Callable[[str], Sequence[str]]
@@ -44,6 +45,7 @@ def likely_mistakes(
         of_peers = [*_own_entry(settings, node, voters, hosts)]
     return [
         *of_peers,
+        *_guessable_secret(settings),
         *_shared_entries(voters),
         *_clients_on_loopback(settings, others, hosts),
         *(() if has_met_peers else _replication(settings, node, voters)),
@@ -135,6 +137,14 @@ def _of_other_voter(setting: str, endpoint: Endpoint, other: int, node: int) -> 
         f"{setting} is {endpoint.address}, the address of voter {other} in {VOTERS}, but node.id "
         f"is {node}. If these settings were copied from another broker, change node.id or {setting}"
     )
+
+
+def _guessable_secret(settings: BrokerSettings) -> Iterator[str]:
+    if problem := weak_secret(settings.values):
+        yield (
+            f"{problem}. A new cluster needs a random one ({GENERATE_SECRET}). In a running "
+            "cluster, rotate it with peer.alternate.secret"
+        )
 
 
 def _shared_entries(voters: Sequence[VoterAddress]) -> Iterator[str]:

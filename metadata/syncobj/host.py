@@ -270,8 +270,6 @@ class SyncObjHost:
         self._token = trio.lowlevel.current_trio_token()
         if self._closing:  # closed before the loop had started
             self._scope.cancel()
-        if self.conf.password:
-            log.warning("the password authenticates members, but traffic is not encrypted")
         try:
             with self._scope:
                 await self._take_part()
@@ -298,6 +296,8 @@ class SyncObjHost:
                     location.peers,
                     listen=conf.bindAddress or "",
                     secret=conf.password or "",
+                    secret_optional=conf.passwordOptional,
+                    unsafe_open=conf.unsafeOpen,
                     sync=conf.fsync,
                     objects=_InProgram(self.objects, self.loop),
                 ) as self.store:

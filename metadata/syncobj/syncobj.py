@@ -35,7 +35,8 @@ from metadata.store.values import MemberStatus
 from metadata.syncobj import state_file
 from metadata.syncobj.host import MemberLocation, OnDone, SyncObjHost, tell
 from metadata.syncobj.objects import REPLACE, SET_VERSION, ObjectTable, named, versions_of
-from raftlog.addresses import normal
+from raftlog.addresses import is_loopback, normal, split
+from raftlog.errors import Misconfigured
 from raftlog.logs import get_logger
 
 log = get_logger()
@@ -46,23 +47,30 @@ PART_BYTES: Final = 512 * 1024
 
 
 class SyncObjConf(config.SyncObjConf):  # type: ignore[misc]
-    """PySyncObj's settings, some without effect here, plus `directory` and `fsync`."""
+    """PySyncObj's settings, some without effect here, plus those of quorate."""
 
     def __init__(self, **settings: Any) -> None:
-        """Accept PySyncObj's settings, and two new ones.
+        """Accept PySyncObj's settings, and four new ones.
 
         `directory` is where this member keeps its data; by default beside `journalFile` or
         `fullDumpFile`, or in the working directory. `fsync=False` does not wait for the disk, so a
         power loss can lose acknowledged calls.
+
+        A member that does not listen on loopback needs a `password`, which also encrypts the
+        traffic. `unsafeOpen=True` lets it start without one. With `passwordOptional=True`, members
+        without a password are accepted too, while a running cluster gets its first one.
         """
         super().__init__(**settings)
         self.directory: str | None = settings.get("directory")
         self.fsync: bool = settings.get("fsync", True)
+        self.unsafeOpen: bool = settings.get("unsafeOpen", False)
+        self.passwordOptional: bool = settings.get("passwordOptional", False)
 
     def validate(self) -> None:
         """Validate the settings now, so that the member's thread does not fail or retry forever."""
         super().validate()
-        flag("fsync", self.fsync)
+        for name in ("fsync", "unsafeOpen", "passwordOptional"):
+            flag(name, getattr(self, name))
         text_option("password", self.password)
         if text_option("bindAddress", self.bindAddress):
             normal(self.bindAddress)
@@ -189,6 +197,13 @@ class SyncObj(metaclass=_StartAfterInit):
             SyncObjConf(**vars(conf)) if conf else SyncObjConf()
         )  # PySyncObj's class is accepted too
         conf.validate()
+        listens_at = conf.bindAddress or me
+        if not (conf.password or conf.unsafeOpen or is_loopback(split(listens_at)[0])):
+            raise Misconfigured(
+                f"whoever reaches {listens_at} could read and change the replicated objects. Give "
+                "all members SyncObjConf(password=...), with passwordOptional=True while some "
+                "still run without it. unsafeOpen=True leaves the port open"
+            )
         objects = ObjectTable()
         location = MemberLocation(
             conf.directory_of(me), me, [other for other in others if other != me]

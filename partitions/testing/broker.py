@@ -13,6 +13,7 @@ from random import Random
 from metadata.cluster.leaders import NOBODY
 from metadata.cluster.records import AdvertisedListener
 from metadata.settings import BrokerSettings, load_settings
+from metadata.settings.peers import would_demand_login
 from partitions.broker.broker import Broker, BrokerHost
 from partitions.broker.control_plane import Addresses
 from partitions.broker.descriptor_budget import STORAGE, divide
@@ -39,6 +40,8 @@ from raftlog.testing.streams import Stream
 from raftlog.types import METADATA_GROUP, ReplicaId, Role
 
 CLUSTER_ID = "simulated"
+PEER_SECRET = "of-simulated-brokers"
+"""Brokers whose clients log in must have one. The simulated network does not use it."""
 SETTINGS = {
     "log.dirs": "/virtual",
     "peer.listener": f"127.0.0.1:{PEER_PORT}",
@@ -269,7 +272,8 @@ class SimBroker:
             frozenset(voter.node_id for voter in properties.voters),
             self.address,
         )
-        settings = load_settings(flags=self.settings)
+        secret = {"peer.secret": PEER_SECRET} if would_demand_login(self.settings) else {}
+        settings = load_settings(flags={**secret, **self.settings})
         settings = replace(settings, values={**settings.values, **self.unchecked_settings})
         self._request_budget = RequestBudget(settings.integer("queued.max.request.bytes"))
         host = BrokerHost(

@@ -5,7 +5,8 @@ secret, each hello has a nonce, and the side that dialled sends its proof first.
 accepts anything else before the other's proof.
 
 While a secret is being rotated, the side that accepts knows an alternate one too. It answers with
-the secret that the other side has proved.
+the secret that the other side has proved. While a first secret is being added, it is *optional*:
+the other side may have none, and is then treated as if this side had none either.
 
 This authenticates only the start of a connection, and encrypts nothing. Without TLS, an attacker
 who can modify the traffic between two nodes can take over the connection. An attacker who recorded

@@ -118,12 +118,13 @@ def make_mesh(
     secret: str = "",
     tls: PeerTls | None = None,
     alternate_secret: str = "",
+    secret_optional: bool = False,
 ) -> Mesh:
     """Create the `Mesh` that connects the node whose data directory is `fs` to its peers, beginning
     with the initial voters.
 
     `secret` is shared by all nodes, and "" turns authentication off. A node that dials this one may
-    use `alternate_secret` instead.
+    use `alternate_secret` instead. With `secret_optional`, other nodes may have none.
     """
     mesh = Mesh(
         hello_of(properties, reactor.random.getrandbits(63)),
@@ -136,6 +137,7 @@ def make_mesh(
         complaints=complaints,
         secret=secret,
         alternate_secret=alternate_secret,
+        secret_optional=secret_optional,
         tls=tls,
     )
     mesh.set_peers({v.node_id: PeerAddress(v.host, v.port) for v in properties.voters})

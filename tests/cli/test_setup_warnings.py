@@ -20,10 +20,12 @@ from partitions.tools.provisioning import lint
 from raftlog.system import kernel
 from tests.containers.engine import PACKAGING
 from tests.node_certificates import issue
-from tests.pages.blocks import blocks, files
+from tests.pages.blocks import blocks
+from tests.pages.cluster import OWN_SECRET
+from tests.pages.reader import block_of
 
 GUIDES = PACKAGING.parent / "docs/operate"
-DEPLOYED = files(GUIDES / "deploy.md")["/etc/quorate/1.toml"]
+DEPLOYED = block_of("operate/deploy.md", "node.id = 1")
 VOTERS = "controller.quorum.voters"
 HOSTS = {f"broker{n}.example": f"192.0.2.{n}" for n in (1, 2, 3)} | {
     "alias.example": "192.0.2.1",
@@ -45,7 +47,7 @@ def voters(*addresses):
 
 def text_of(changes):
     """Broker 1 of the deployment guide, without the settings that are changed to None."""
-    settings = flat(tomllib.loads(DEPLOYED)) | changes
+    settings = flat(tomllib.loads(DEPLOYED.replaced(OWN_SECRET).text)) | changes
     return "".join(f'"{k}" = {json.dumps(v)}\n' for k, v in settings.items() if v is not None)
 
 
@@ -172,7 +174,7 @@ def test_the_examples_of_the_manual_get_none():
     for page in ("deploy", "operating", "security", "tls", "authentication"):
         for block in blocks(GUIDES / f"{page}.md"):
             if block.text.startswith(("node.id =", "listeners =", "controller.quorum.")):
-                examples.append(flat(tomllib.loads(block.text)))
+                examples.append(flat(tomllib.loads(block.replaced(OWN_SECRET).text)))
     assert len(examples) >= 8
     for changes in examples:
         keys = {"ssl.keystore.location": "1.pem", "ssl.truststore.location": "ca.pem"}
@@ -183,7 +185,7 @@ def test_the_examples_of_the_manual_get_none():
 def test_the_compose_files_get_none(file):
     services = yaml.safe_load((PACKAGING / "compose" / file).read_text())["services"]
     for service in services.values():
-        container = read_container(None, service["environment"] | {"QUORATE_PEER_SECRET": "word"})
+        container = read_container(None, service["environment"] | {"QUORATE_PEER_SECRET": "a" * 32})
         assert [*container.settings.warnings, *lint.setup_warnings(container.settings)] == []
 
 

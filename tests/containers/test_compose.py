@@ -26,7 +26,7 @@ def services(file):
     except MissingTool as missing:
         pytest.skip(str(missing))
     command = [compose, "-f", PACKAGING / "compose" / file, "config", "--format", "json"]
-    text = subprocess.check_output(command, env={**os.environ, "QUORATE_PEER_SECRET": "word"})
+    text = subprocess.check_output(command, env={**os.environ, "QUORATE_PEER_SECRET": "a" * 32})
     found = json.loads(text)["services"].values()
     assert all(each["read_only"] and each["tmpfs"] == ["/tmp"] for each in found)
     return [

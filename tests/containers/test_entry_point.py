@@ -147,6 +147,30 @@ def test_a_variable_that_cannot_be_honoured_stops_the_start(variable, text):
         read_container(None, {variable: text})
 
 
+@pytest.mark.parametrize("voters", ["", "1@a:9192"])
+def test_a_single_broker_with_logins_generates_its_secret(voters):
+    variables = {
+        "KAFKA_LISTENERS": "SASL_PLAINTEXT://a:9092",
+        "KAFKA_CONTROLLER_QUORUM_VOTERS": voters,
+    }
+    one, other = read_container(None, variables), read_container(None, variables)
+    assert one.environment["QUORATE_PEER_SECRET"] != other.environment["QUORATE_PEER_SECRET"]
+    chosen = read_container(None, variables | {"QUORATE_UNSAFE_OPEN_PEERS": "true"})
+    assert chosen.settings.values["peer.secret"] is None
+    with pytest.raises(Failed, match="could join as a broker"):
+        read_container(None, variables | {"KAFKA_CONTROLLER_QUORUM_VOTERS": "1@a:9192,2@b:9192"})
+
+
+def test_a_weak_secret_is_refused_only_for_a_new_cluster(tmp_path):
+    container = read_container(
+        None, {"QUORATE_LOG_DIRS": str(tmp_path), "QUORATE_PEER_SECRET": "x"}
+    )
+    with pytest.raises(Failed, match="can be guessed"):
+        volume.format_once(container, BOOTSTRAPPED)
+    joining = BOOTSTRAPPED._replace(node_id=1, directory_id=b"n" * 16)
+    assert volume.format_once(container, joining).replica == joining.replica
+
+
 def test_several_voters_do_not_bootstrap_themselves():
     variables = {"QUORATE_CONTROLLER_QUORUM_VOTERS": "1@a:1,2@b:1", "QUORATE_PEER_SECRET": "word"}
     with pytest.raises(Failed, match="single broker"):

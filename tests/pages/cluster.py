@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import secrets
 import shutil
 import sys
 import sysconfig
@@ -13,6 +14,8 @@ from tests.pages.reader import block_of, follow, reading
 
 PACKAGES = ("raftlog", "metadata", "partitions", "cli", "jepsen")
 DESK = 6
+OWN_SECRET = {"YOUR-SECRET": secrets.token_hex(16)}
+"""The reader replaces the placeholder of `peer.secret`."""
 
 
 def checkout(directory: Path) -> Path:
@@ -48,6 +51,7 @@ def deploy(site: Site, source: Path) -> tuple[Machine, list[Machine]]:
     for machine in brokers:
         install(site, machine, source)
     with reading("operate/deploy.md", desk) as page:
+        page.own = OWN_SECRET.copy()
         page.on_each("node.id = 1", brokers)
         page.on_each("storage format", brokers)
         for starting in page.start("systemctl enable", brokers):

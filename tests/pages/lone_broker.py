@@ -10,6 +10,7 @@ ALONE = f"""
 node.id = 1
 log.dirs = "/var/lib/quorate"
 peer.listener = "127.0.0.1:9192"
+peer.secret = "of-the-brokers-only"
 controller.quorum.voters = ["1@127.0.0.1:9192:{1:032x}"]
 offsets.topic.replication.factor = 1
 """

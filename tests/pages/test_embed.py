@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+import secrets
+
 import pytest
 
 from tests.live.cluster import ROOT
@@ -8,6 +10,8 @@ from tests.pages.cluster import DESK
 from tests.pages.reader import block_of, reading
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
+
+SECRET = secrets.token_hex(16)
 
 
 @pytest.fixture
@@ -22,7 +26,11 @@ def test_store(site, desk):
     members = [site.machine(number) for number in (1, 2, 3)]
     with reading("embed/store.md", desk) as page:
         page.on_each("member.py", members)
+        for machine in (desk, *members):
+            machine.run(f"export QUORATE_META_SECRET={SECRET}")
         page.start("python member.py", members)
+        page.follow("python job.py")
+        desk.run("unset QUORATE_META_SECRET")
         page.start("quorate dev")
 
 
@@ -44,6 +52,7 @@ def test_etcd(site, desk):
 
 
 def test_recovery(site):
+    site.environment["QUORATE_META_SECRET"] = SECRET
     members = [site.machine(number) for number in (1, 2, 3)]
     with reading("embed/recovery.md", members[0]) as page:
         survivor, *lost = page.start("--peer=", members)

@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from tests.pages.blocks import Block
-from tests.pages.cluster import DESK, checkout, deploy, install
+from tests.pages.cluster import DESK, OWN_SECRET, checkout, deploy, install
 from tests.pages.reader import block_of, follow, numbered, reading, wait_until_shown
 from tests.releases import last_release, released_code
 
@@ -142,11 +142,11 @@ def test_a_new_secret_and_new_addresses(site):
     desk.run("quorate topic create orders --partitions 6")
     numbers = "n=0; until [ -e enough ]; do n=$((n + 1)); echo $n; sleep 0.05; done; echo $n > sent"
     writing = desk.start(f"({numbers}) | quorate produce orders")
-    follow(block_of("operate/operating.md", "restart_with"), desk)
+    follow(block_of("operate/operating.md", "restart_with").replaced(OWN_SECRET), desk)
     desk.run("touch enough")
     assert writing.wait() == 0, writing.output
     (secret,) = {each.run(f"grep secret /etc/quorate/{each.number}.toml") for each in brokers}
-    assert secret.count("\n") == 1 and "5d0f1c6a" not in secret
+    assert secret.count("\n") == 1 and OWN_SECRET["YOUR-SECRET"] not in secret
 
     follow(block_of("operate/operating.md", "systemctl stop"), desk)
     for machine in brokers:
@@ -179,6 +179,7 @@ def test_a_new_secret_of_a_store(site):
     for secrets in (("old", "new"), ("new", "old"), ("new", "")):
         for at, machine in enumerate(members):
             running[at][1].interrupt()
+            desk.run(f"export QUORATE_META_SECRET={secrets[0]}")
             desk.run(f"quorate meta put key {at}")  # The other two are the majority.
             running[at] = start(machine, *secrets)
             wait_until_shown(*running[at])

@@ -11,7 +11,7 @@ import pytest
 
 from tests.live.waiting import wait_for
 from tests.pages.blocks import DOCS, Block, blocks
-from tests.pages.cluster import DESK
+from tests.pages.cluster import DESK, OWN_SECRET
 from tests.pages.lone_broker import ALONE, LOCAL, start
 from tests.pages.reader import SOON_S, block_of, follow, numbered
 
@@ -24,7 +24,8 @@ def test_growing_from_one_broker_to_three(site):
     first.run("quorate topic create orders; seq 9 | quorate produce orders")
     first.run("quorate consume orders --group billing --count 6")
     broker.interrupt()
-    settings = block_of("operate/deploy.md", "node.id = 1").text.partition("auto.replica")[0]
+    deployed = block_of("operate/deploy.md", "node.id = 1").replaced(OWN_SECRET)
+    settings = deployed.text.partition("auto.replica")[0]
     voters = f'controller.quorum.voters = ["1@broker1.example:9192:{1:032x}"]'
     broker = start(first, settings + voters)
     joining = block_of("operate/operating.md", "bootstrap.servers").text

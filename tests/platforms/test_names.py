@@ -150,13 +150,15 @@ async def test_a_store_is_bootstrapped_with_a_slow_name_that_has_only_ipv6(
     addresses = [f"{names.name}:{port}" for port in free_ports.pick(2)]
 
     async def member(number):
-        async with metadata.open(tmp_path / str(number), addresses[number], addresses):
+        async with metadata.open(
+            tmp_path / str(number), addresses[number], addresses, secret="all"
+        ):
             await trio.sleep_forever()
 
     async with trio.open_nursery() as nursery:
         for number in (0, 1):
             nursery.start_soon(member, number)
-        async with metadata.connect(*addresses, timeout=PATIENCE_S) as store:
+        async with metadata.connect(*addresses, timeout=PATIENCE_S, secret="all") as store:
             await store.put("key", "value")
             assert (await store.get("key")).value == b"value"
         nursery.cancel_scope.cancel()

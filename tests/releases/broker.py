@@ -57,6 +57,7 @@ SETTINGS = {
         "group.share.max.session.timeout.ms": 1_800_000,
         "group.share.session.timeout.ms": 1_800_000,
         "super.users": "User:ANONYMOUS",
+        "peer.secret": "of-the-brokers-only",
     },
     4: {
         "group.streams.initial.rebalance.delay.ms": 0,

@@ -13,6 +13,7 @@ from typing import Final
 
 from metadata.settings.addresses import Endpoint, VoterAddress, parse_endpoints, parse_voters
 from metadata.settings.kafka.result import Translation
+from metadata.settings.peers import would_demand_login
 from metadata.settings.security import LISTENER_PREFIX, TLS
 from raftlog.addresses import is_loopback
 
@@ -172,7 +173,12 @@ def _for_peers(
         )
     elif tls:
         result.put(INTER_PROTOCOL, "SSL", source)
-    elif not (has_secret or is_loopback(peer.host) or "unsafe.open.peers" in own):
+    elif not (
+        has_secret
+        or is_loopback(peer.host)
+        or "unsafe.open.peers" in own
+        or would_demand_login({**result.settings, **own})
+    ):
         result.put("unsafe.open.peers", "true", source)
         result.notes.append(
             f"as in Kafka, whoever reaches port {peer.port} can join as a broker: set peer.secret "

@@ -321,6 +321,7 @@ class _Process:
             ),
             secret=self._settings.optional_text("peer.secret") or "",
             alternate_secret=self._settings.optional_text("peer.alternate.secret") or "",
+            secret_optional=self._settings.switch("unsafe.peer.secret.optional"),
             tls=self._tls.peers,
         )
         mesh.limit_handshakes(self._descriptors.budget.handshakes)

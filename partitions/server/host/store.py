@@ -65,6 +65,7 @@ async def serve_store(
 
             secret = settings.optional_text("store.secret") or ""
             protection = Protection.of_broker(secret, tls.store)
+            protection.secret_optional = settings.switch("unsafe.store.secret.optional")
             guests = guests_of(store, cluster_id, mesh.run_pass, complaints, protection)
             nursery.start_soon(serve_guests, own, guests, connections_max)
         if etcd is not None:

@@ -11,6 +11,8 @@ from metadata.cluster.errors import RecordError
 from metadata.cluster.records import ClusterCreated, FirstUser, VotersSet
 from metadata.quorum.first_users import write_first_users
 from metadata.quorum.groups import METADATA_DIRECTORY
+from metadata.settings import BrokerSettings
+from metadata.settings.peers import GENERATE_SECRET, weak_secret
 from partitions.tools.errors import Invalid, PreconditionFailed
 from raftlog.disk.fs import OsFileSystem, make_directory
 from raftlog.disk.known_peers import FORMATTING_BYTES
@@ -51,6 +53,13 @@ def parse_voters(text: str) -> tuple[Voter, ...]:
             )
         voters.append(Voter(voter.node, voter.directory, voter.host, voter.port))
     return tuple(voters)
+
+
+def refuse_weak_secret(settings: BrokerSettings) -> None:
+    """Raise Invalid unless `peer.secret` will do for a new cluster. The brokers of an existing one
+    must go on with the secret that it has."""
+    if problem := weak_secret(settings.values):
+        raise Invalid(f"{problem}. Give all brokers a random one: {GENERATE_SECRET}")
 
 
 def format_directory(

@@ -12,6 +12,7 @@ from metadata.cluster.scram_credentials import ITERATIONS_USUAL
 from metadata.settings import BrokerSettings
 from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import ADMIN, ETCD, STORE
+from metadata.settings.peers import demands_login
 from metadata.settings.security import cipher_suites
 from partitions.tools.security import groups
 from partitions.tools.security.facts import AllowingAcl, BrokerFacts, Facts
@@ -81,10 +82,19 @@ def _listeners(settings: BrokerSettings, protocol: str) -> list[str]:
 
 
 def _peers(broker: BrokerFacts, _: datetime) -> Open:
-    if _has_open_peers(broker.settings) and broker.settings.values["peer.secret"] is None:
+    settings, values = broker.settings, broker.settings.values
+    if values["security.inter.broker.protocol"] == "SSL":
+        return
+    if values["peer.secret"] is None:
+        if _exposed(settings.peer_listener) or demands_login(values):
+            yield (
+                "whoever reaches the peer port can join as a broker (unsafe.open.peers)",
+                "set security.inter.broker.protocol=SSL, or at least peer.secret",
+            )
+    elif values["unsafe.peer.secret.optional"]:
         yield (
-            "whoever reaches the peer port can join as a broker (unsafe.open.peers)",
-            "set security.inter.broker.protocol=SSL, or at least peer.secret",
+            "whoever reaches the peer port can join as a broker, without peer.secret",
+            "remove unsafe.peer.secret.optional once all brokers have the secret",
         )
 
 
@@ -118,6 +128,12 @@ def _store(broker: BrokerFacts, _: datetime) -> Open:
             "whoever reaches store.listener can read and change the key-value store, "
             "unless its own users are enabled",
             "bind it to a loopback address, or use STORE:SSL with ssl.client.auth=required",
+        )
+    elif settings.values["unsafe.store.secret.optional"]:
+        yield (
+            "whoever reaches store.listener can read and change the key-value store, without "
+            "store.secret",
+            "remove unsafe.store.secret.optional once all clients have the secret",
         )
     elif settings.security_protocols.get(STORE) != "SSL":
         yield (

@@ -142,6 +142,21 @@ async def test_members_and_clients_meet_while_both_secrets_are_changed(tmp_path:
         assert (await is_needed(where[0], Protection.of_member("", "our new", None))).value is False
 
 
+async def test_only_an_optional_secret_may_be_missing(tmp_path: Path) -> None:
+    (address,) = addresses(1)
+    secrets: dict[str, Any] = {"secret": "all", "peer_secret": "members"}
+    async with metadata.open(tmp_path, address, secret_optional=True, **secrets):
+        for secret in ("", "all"):
+            async with metadata.connect(address, timeout=60, secret=secret) as remote:
+                await remote.put("key", "value")
+        assert "different secret" in await refusal(address, secret="other")
+        for stranger in (Protection.of_client("", None), Protection.of_member("", "", None)):
+            assert (await is_needed(address, stranger)).error is not None
+    async with metadata.open(tmp_path, address, peer_secret_optional=True, **secrets):
+        assert (await is_needed(address, Protection.of_member("", "", None))).value is False
+        assert "has a secret" in await refusal(address)
+
+
 async def is_needed(address: str, protection: Protection) -> Any:
     """The answer to a request that only members send."""
     reactor = TrioReactor()

@@ -13,6 +13,7 @@ LISTENER = {
     "node.id": "1",
     "log.dirs": "/data",
     "peer.listener": "127.0.0.1:9192",
+    "peer.secret": "of-the-brokers-only",
     "listeners": "IN://127.0.0.1:9092",
     "listener.security.protocol.map": "IN:SASL_PLAINTEXT",
 }

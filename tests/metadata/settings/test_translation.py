@@ -43,6 +43,19 @@ def test_the_listener_of_the_controller_becomes_the_peer_listener():
     assert "whoever reaches port 9093" in found.warnings()[0]
 
 
+@pytest.mark.parametrize(
+    "protocol, more",
+    [
+        ("SASL_PLAINTEXT", {}),
+        ("SSL", {"ssl.client.auth": "required"}),
+        ("SSL", {"listener.name.outside.ssl.client.auth": "required"}),
+    ],
+)
+def test_peers_are_not_opened_where_clients_log_in(protocol, more):
+    protocols = {PROTOCOLS: f"CONTROLLER:PLAINTEXT,INSIDE:PLAINTEXT,OUTSIDE:{protocol}"}
+    assert "unsafe.open.peers" not in translate(COMBINED | protocols | more).settings
+
+
 def test_a_secret_closes_the_peer_port():
     settings, found = loaded(overrides=SECRET)
     assert not settings.switch("unsafe.open.peers") and not found.warnings()
@@ -84,8 +97,10 @@ def test_also_without_a_listener_of_the_controller(own):
 def test_authentication_between_brokers_needs_a_secret_or_a_closed_port(protocols):
     assert "peer.secret" in translate(COMBINED | between(*protocols)).refused[PROTOCOLS]
     assert not loaded(between(*protocols), SECRET)[0].switch("unsafe.open.peers")
-    alone, _ = loaded(between(*protocols) | {"controller.quorum.voters": "2@two:9093"})
-    assert alone.peer_listener.host == alone.voters[0].host == "127.0.0.1"
+    alone = translate(COMBINED | between(*protocols) | {"controller.quorum.voters": "2@two:9093"})
+    assert not alone.refused
+    assert alone.settings["peer.listener"] == "127.0.0.1:9093"
+    assert alone.settings["controller.quorum.voters"] == "2@127.0.0.1:9093"
 
 
 @pytest.mark.parametrize(

@@ -19,6 +19,7 @@ MACHINE = {
     "peer.secret": "secret",
     "admin.listener": "a.example:9644",
     "store.listener": "a.example:7001",
+    "store.secret": "of-its-clients",
     "broker.rack": "r1",
 }
 

@@ -43,6 +43,7 @@ SETTINGS = {
     "node.id": "1",
     "log.dirs": "/data",
     "peer.listener": "127.0.0.1:9192",
+    "peer.secret": "of-the-brokers-only",
     "listeners": "IN://127.0.0.1:9092",
     "listener.security.protocol.map": "IN:SASL_PLAINTEXT",
     "sasl.plain.ldap.url": "ldaps://ldap.example",

@@ -65,7 +65,12 @@ class Peer:
     """One mesh on a port of loopback."""
 
     def __init__(
-        self, me: Hello, secret: str = "", tls: PeerTls | None = None, alternate: str = ""
+        self,
+        me: Hello,
+        secret: str = "",
+        tls: PeerTls | None = None,
+        alternate: str = "",
+        optional: bool = False,
     ) -> None:
         self.events = Events()
         self.sock = socket.create_server(("127.0.0.1", 0))
@@ -81,6 +86,7 @@ class Peer:
             complaints=Complaints(VirtualReactor(1).process("broker")),
             secret=secret,
             alternate_secret=alternate,
+            secret_optional=optional,
             tls=tls,
         )
         self.mesh.events = self.events
@@ -309,6 +315,26 @@ async def test_who_does_not_is_refused_and_both_sides_say_why(
         await until(lambda: {"dialled" in line for line in one.logs} == {True, False})
         assert set(one.lines("peer refused")) == reasons
         assert one.events.up == two.events.up == []
+
+
+@pytest.mark.parametrize("other", [("", False), ("new", True), ("new", False)])
+@pytest.mark.parametrize("dials", [True, False])
+async def test_an_optional_secret_connects_to_each_phase(other, dials) -> None:
+    phases = [("new", True), other] if dials else [other, ("new", True)]
+    one, two = [Peer(hello(n), s, optional=o) for n, (s, o) in enumerate(phases, 1)]
+    one.mesh.set_peers({2: PeerAddress("127.0.0.1", two.port)})
+    async with running(one, two):
+        await until(lambda: one.events.up == [2] and two.events.up == [1])
+
+
+async def test_a_node_that_had_no_secret_may_come_back_with_one() -> None:
+    one, before, after = Peer(hello(1), "new", optional=True), Peer(hello(2)), Peer(hello(2), "new")
+    one.mesh.set_peers({2: PeerAddress("127.0.0.1", before.port)})
+    async with running(one, before, after):
+        await until(lambda: one.events.up == [2])
+        one.mesh.set_peers({2: PeerAddress("127.0.0.1", after.port)})
+        one.mesh.disconnect(2)
+        await until(lambda: after.events.up == [1])
 
 
 async def test_frames_before_a_proof_are_not_taken() -> None:

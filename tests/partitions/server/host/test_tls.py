@@ -44,6 +44,7 @@ def settings(**changes: str) -> BrokerSettings:
         "node.id": "1",
         "log.dirs": "/d",
         "listeners": "CLIENTS://127.0.0.1:1",
+        "peer.secret": "of-the-brokers-only",
         "listener.security.protocol.map": "CLIENTS:SSL",
         "ssl.keystore.key": KEY,
         "ssl.keystore.certificate.chain": CHAIN,
@@ -167,7 +168,7 @@ def test_what_cannot_be_used_is_refused_by_name(changes: dict[str, str], problem
             {"security__inter__broker__protocol": "SSL", "ssl__truststore__certificates": ""},
             r"listener\.name\.peer\.ssl\.truststore",
         ),
-        ({"peer__listener": "b.example:9093"}, r"peer\.secret"),
+        ({"peer__listener": "b.example:9093", "peer__secret": ""}, r"peer\.secret"),
         (
             {
                 "admin__listener": "127.0.0.1:2",
@@ -215,7 +216,7 @@ def test_beside_a_secret_etcds_api_needs_certificates_or_loopback() -> None:
         with pytest.raises(InvalidSettings, match=r"do not present store\.secret"):
             settings(**changes, **remote)
     settings(**secret, **protocols, **auth, **remote)
-    settings(**remote)
+    settings(**protocols, **remote)
     settings(**secret, store__etcd__listener="127.0.0.1:2379")
 
 

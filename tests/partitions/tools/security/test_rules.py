@@ -25,7 +25,9 @@ CLOSED = {
     "ssl.truststore.location": "/ca.pem",
     "authorizer.class.name": AUTHORIZER,
     "super.users": "User:admin",
+    "unsafe.open.store": "true",  # It has no store.
 }
+LOCAL_PEERS = {"security__inter__broker__protocol": "PLAINTEXT", "peer__listener": "[::1]:9192"}
 PLAIN_USERS = 'org.apache.kafka.common.security.plain.PlainLoginModule required user_a="b";'
 
 
@@ -60,6 +62,22 @@ def test_nothing_is_found_in_a_closed_cluster() -> None:
         (
             {"security__inter__broker__protocol": "PLAINTEXT", "unsafe__open__peers": "true"},
             "can join as a broker",
+        ),
+        (
+            {**LOCAL_PEERS, "unsafe__open__peers": "true"},
+            "can join as a broker (unsafe.open.peers)",
+        ),
+        (
+            {**LOCAL_PEERS, "peer__secret": "x", "unsafe__peer__secret__optional": "true"},
+            "can join as a broker, without peer.secret",
+        ),
+        (
+            {
+                "store__listener": "b1.example:2380",
+                "store__secret": "x",
+                "unsafe__store__secret__optional": "true",
+            },
+            "without store.secret",
         ),
         (
             {"security__inter__broker__protocol": "PLAINTEXT", "peer__secret": "x"},

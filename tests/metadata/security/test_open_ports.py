@@ -1,0 +1,63 @@
+"""A store on a network is never open by omission, and can get a secret while it runs."""
+
+from __future__ import annotations
+
+import pytest
+
+import metadata
+from metadata.host.protection import Protection
+from metadata.syncobj import SyncObj, SyncObjConf
+from raftlog import free_ports
+from raftlog.host import RaftHost, format_quorum
+
+pytestmark = pytest.mark.live
+
+
+@pytest.fixture
+def address(monkeypatch):
+    """It is on loopback, but counts as one that other machines reach."""
+    for module in (
+        *("metadata.host.opening", "metadata.host.etcd"),
+        *("metadata.syncobj.syncobj", "raftlog.host.service"),
+    ):
+        monkeypatch.setattr(f"{module}.is_loopback", lambda host: False)
+    return f"127.0.0.1:{free_ports.pick(1)[0]}"
+
+
+@pytest.mark.parametrize("options", [{}, {"peer_secret": "members"}, {"secret_optional": True}])
+async def test_a_member_does_not_serve_everybody(tmp_path, address, options):
+    with pytest.raises(metadata.Misconfigured, match="could read and change all keys"):
+        async with metadata.open(tmp_path, address, **options):
+            pass
+    assert not list(tmp_path.iterdir())
+
+
+async def test_both_ports_are_open_by_choice(tmp_path, address):
+    async with metadata.open(tmp_path, address, unsafe_open=True, timeout=60) as member:
+        assert (await member.serve_etcd(0)).startswith("http://")
+
+
+async def test_the_port_for_etcd_does_not_serve_everybody(tmp_path, monkeypatch):
+    monkeypatch.setattr("metadata.host.etcd.is_loopback", lambda host: False)
+    async with metadata.open(tmp_path, f"127.0.0.1:{free_ports.pick(1)[0]}") as member:
+        with pytest.raises(metadata.Misconfigured, match="could read and change all keys"):
+            await member.serve_etcd(0)
+
+
+def test_a_syncobj_does_not_serve_everybody(tmp_path, address):
+    with pytest.raises(metadata.Misconfigured, match="password"):
+        SyncObj(address, [], SyncObjConf(directory=str(tmp_path)))
+
+
+async def test_a_raft_host_does_not_serve_everybody(tmp_path, address):
+    format_quorum(tmp_path / "all", "test", {1: ("127.0.0.1", int(address.partition(":")[2]))})
+    with pytest.raises(metadata.Misconfigured, match="could act as a node"):
+        await RaftHost(tmp_path / "all" / "1").run()
+
+
+def test_an_optional_secret_of_clients_does_not_open_the_members_one():
+    protection = Protection.of_member("clients", "members", None)
+    protection.make_optional(secret=True, peer_secret=False)
+    assert protection.keeps_clients_out
+    protection.make_optional(secret=False, peer_secret=True)
+    assert not protection.keeps_clients_out
