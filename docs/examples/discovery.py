@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import sys
 from collections.abc import Awaitable, Callable
 
 from quorate.store import LeaseLost, LeaseNotFound, OutcomeUnknown, Unavailable, aio
 
-# python discovery.py 10.0.0.1:7001,10.0.0.2:7001,10.0.0.3:7001 api-1 10.0.0.7:8000
+# python discovery.py 127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003 api-1 127.0.0.1:8000
 MEMBERS, NAME, ADDRESS = sys.argv[1:]
-SECRET = os.environ.get("QUORATE_META_SECRET", "")
 
 
 async def register(store: aio.Store) -> None:
@@ -44,7 +42,7 @@ async def retry(job: Callable[[aio.Store], Awaitable[None]], store: aio.Store) -
 
 
 async def main() -> None:
-    async with aio.connect(MEMBERS, secret=SECRET) as store, asyncio.TaskGroup() as tasks:
+    async with aio.connect(MEMBERS) as store, asyncio.TaskGroup() as tasks:
         for job in (register, print_services, print_primary):
             tasks.create_task(retry(job, store))
 

@@ -81,6 +81,11 @@ def _listeners(settings: BrokerSettings, protocol: str) -> list[str]:
     return [e.name for e in settings.listeners if _exposed(e) and protocols[e.name] == protocol]
 
 
+def _peer_ports(facts: Facts) -> list[Finding]:
+    is_kafka = facts.level is None  # Its brokers have no peer port.
+    return [] if is_kafka else _each_broker(_peers)(facts)
+
+
 def _peers(broker: BrokerFacts, _: datetime) -> Open:
     settings, values = broker.settings, broker.settings.values
     if values["security.inter.broker.protocol"] == "SSL":
@@ -331,7 +336,7 @@ def _some(names: Sequence[str]) -> str:
 
 
 RULES: Final[tuple[Callable[[Facts], Iterable[Finding]], ...]] = (
-    _each_broker(_peers),
+    _peer_ports,
     _each_broker(_no_authentication),
     _each_broker(_authorizer),
     _acls_for_everybody,

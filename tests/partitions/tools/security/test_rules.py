@@ -42,7 +42,12 @@ def problems(facts: Facts) -> list[str]:
 
 
 def of_broker(**changes: str) -> list[str]:
-    return problems(Facts(NOW, {1: BrokerFacts(settings(**changes))}))
+    return problems(Facts(NOW, {1: BrokerFacts(settings(**changes))}, level=11))
+
+
+def test_kafka_has_no_peer_port_to_report() -> None:
+    broker = BrokerFacts(settings(**LOCAL_PEERS, unsafe__open__peers="true"))
+    assert problems(Facts(NOW, {1: broker}, level=None)) == []
 
 
 def test_nothing_is_found_in_a_closed_cluster() -> None:
@@ -203,7 +208,9 @@ def test_the_most_dangerous_comes_first_and_names_its_brokers() -> None:
         2: BrokerFacts(settings(**plain, **peers)),
         3: BrokerFacts(settings(**plain)),
     }
-    found = [(each.problem.split()[0], each.brokers) for each in findings(Facts(NOW, brokers))]
+    found = [
+        (each.problem.split()[0], each.brokers) for each in findings(Facts(NOW, brokers, level=11))
+    ]
     assert found == [("whoever", (2,)), ("listener", (1, 2, 3))]
 
 
