@@ -272,8 +272,9 @@ def schema_options(command: Command) -> Command:
     type=click.Choice(["all", "-1", "1", "0"]),
     default="all",
     show_default=True,
-    help="When a record counts as sent. all or -1: once it is on the disks of a majority. 1: once "
-    "the leader has received it. 0: at once, without an acknowledgement.",
+    help="When a record counts as sent. all, -1 or 1: once it is on the disks of a majority; 1 "
+    "ignores min.insync.replicas, and on Kafka waits only for the leader. 0: at once, without an "
+    "acknowledgement.",
 )
 @click.option(
     "--idempotent/--no-idempotent",

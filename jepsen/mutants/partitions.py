@@ -24,10 +24,22 @@ def ack_before_quorum(patch: Patch) -> None:
     append = PartitionReplica.append
 
     def hasty(self: PartitionReplica, batch: Any, header: Any, *, on_done: Any, **how: Any) -> Any:
-        how["acks"] = 1
+        how["acks"] = 0
         outcome = append(self, batch, header, on_done=on_done, **how)
         assert isinstance(outcome, AppendOutcome)
         self._reactor.call_soon(lambda: on_done(outcome))
+
+    patch.setattr(PartitionReplica, "append", hasty)
+
+
+@mutant(fault=2)
+def ack_one_before_quorum(patch: Patch) -> None:
+    """Plant a bug: acks=1 is answered as soon as the leader has appended the records, as in
+    Kafka."""
+    append = PartitionReplica.append
+
+    def hasty(self: PartitionReplica, *batch: Any, acks: int, **how: Any) -> Any:
+        return append(self, *batch, acks=0 if acks == 1 else acks, **how)
 
     patch.setattr(PartitionReplica, "append", hasty)
 

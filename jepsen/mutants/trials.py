@@ -42,6 +42,7 @@ SIMULATED: Final = (
     Trial("count-itself-before-sync", "simulated", "hung-leader", "unreplicated-write"),
     Trial("never-sync", "simulated", "power", "CorruptLog"),
     Trial("ack-before-quorum", "simulated", "cut", LOST),
+    Trial("ack-one-before-quorum", "simulated", "cut", LOST),
     Trial("sync-only-the-reference", "simulated", "power", "stuck unsettled offline-replica"),
     Trial("count-a-minority", "simulated", "cut", LOST),
     Trial("forget-term-and-vote", "simulated", "power", "CorruptLog"),

@@ -1,5 +1,5 @@
 """Simulated Kafka clients that send and poll records on virtual time. A client's producer is
-idempotent with one batch at a time, idempotent and pipelined, or not idempotent."""
+idempotent with one batch at a time, idempotent and pipelined, or not idempotent with `acks=1`."""
 
 from __future__ import annotations
 
@@ -65,6 +65,8 @@ class QueueClient:
         self._producer = self._new_producer(number)
         self._idempotent, self._pipelined = number % 3 != 2, number % 3 == 1
         self._producer.patience_us = SEND_US if self._idempotent else ONCE_US
+        if not self._idempotent and self._producer.transactional_id is None:
+            self._producer.acks = 1
         if former is None:
             self._reader = cluster.client()
             self._reader.patience_us, self._reader.fetch_wait_ms = POLL_US, WAIT_MS

@@ -19,7 +19,7 @@ from jepsen.clients import reassignments, tables
 from jepsen.clients.blocking import BlockingClientAdapter, ask, ask_any, sockets
 from jepsen.clients.client import Client, Failed, Unsuitable
 from jepsen.clients.delays import DelayClient
-from jepsen.clients.kafka import REPLICAS_MAX
+from jepsen.clients.kafka import ONCE, REPLICAS_MAX
 from jepsen.links.links import Links
 from jepsen.options import Option
 from jepsen.systems.brokers import BrokerSystem
@@ -48,6 +48,7 @@ class Quorate(QuorateNodes, BrokerSystem):
     no_transfers = no_replacements = ""
     failover_s = 2
     tiered = Option(False, "use tiered storage in a local folder, with 2 s of local retention")
+    acks = Option("all", "the acks of producers without transactions", choices=("all", "1"))
 
     def __init__(
         self, directory: Path, links: Links | None = None, nodes: Sequence[int] = (1, 2, 3)
@@ -130,7 +131,11 @@ class Quorate(QuorateNodes, BrokerSystem):
         return next((int(part.leader_id) for part in parts if part.leader_id >= 0), None)
 
     def kafka_clients(self) -> KafkaClients:
-        return replace(super().kafka_clients(), table_settings=tables.BY_SIZE)
+        return replace(
+            super().kafka_clients(),
+            table_settings=tables.BY_SIZE,
+            producer_settings=ONCE if self.acks == "1" else {},
+        )
 
     def client(self, kind: str, node: int) -> Client:
         if kind != "delay":

@@ -42,7 +42,7 @@ NO_EFFECT: Mapping[str, tuple[UnreadSetting, ...]] = {
         UnreadSetting("socket.receive.buffer.bytes", INT, "102400"),
         UnreadSetting("socket.send.buffer.bytes", INT, "102400"),
     ),
-    "Batches acknowledged with acks=all are already on the disks of a majority.": (
+    "Acknowledged batches are already on the disks of a majority.": (
         UnreadSetting("flush.messages", LONG, MAX, 1, broker="log.flush.interval.messages"),
         UnreadSetting("flush.ms", LONG, MAX, 0, broker="log.flush.interval.ms"),
         UnreadSetting("log.flush.offset.checkpoint.interval.ms", INT, "60000", 0),

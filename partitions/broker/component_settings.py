@@ -58,6 +58,7 @@ def replica_settings(settings: BrokerSettings, live: LiveSettings) -> ReplicaSet
             live.integer("follower.catch.up.partitions.max"),
         ),
         lag_max_us=settings.integer("replica.lag.time.max.ms") * 1000,
+        acknowledges_early=settings.switch("unsafe.kafka.defaults"),
         table_cache_bytes=live.integer("log.index.cache.bytes"),
         reads=ReadLimits(
             min(live.integer("num.io.threads"), THREADS_MAX),

@@ -19,13 +19,17 @@ _FETCH_VERSIONS: Final = range(4, 14)
 
 
 def produce_request(
-    client: Client, partition: TopicPartition, batch: bytes, transactional_id: str | None = None
+    client: Client,
+    partition: TopicPartition,
+    batch: bytes,
+    transactional_id: str | None = None,
+    acks: int = -1,
 ) -> wire.produce.ProduceRequest:
-    """Build a Produce request for one batch, with acks=all."""
+    """Build a Produce request for one batch. `acks` is -1 (all) or 1."""
     part = wire.produce.PartitionProduceData(index=partition.partition, records=batch)
     return wire.produce.ProduceRequest(
         transactional_id=transactional_id,
-        acks=-1,
+        acks=acks,
         timeout=client.broker_timeout_ms,
         topic_data=[wire.produce.TopicProduceData(name=partition.topic, partition_data=[part])],
     )
@@ -38,13 +42,14 @@ async def produce(
     *,
     transactional_id: str | None = None,
     idempotent: bool = False,
+    acks: int = -1,
 ) -> int:
     """Produce a batch, and return its base offset.
 
     Set `idempotent` if the batch has a producer id, so that it can be retried after an unknown
     outcome.
     """
-    request = produce_request(client, partition, batch, transactional_id)
+    request = produce_request(client, partition, batch, transactional_id, acks)
     response = await client.request(
         LeaderDestination(*partition), request, version=_PRODUCE_VERSIONS, idempotent=idempotent
     )

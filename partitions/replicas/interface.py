@@ -218,9 +218,10 @@ class Replica(Protocol):
 
         `batch` must be writable: it is stamped in place, and is used only during this call.
 
-        With acks=-1, or acks=1 on a partition's only replica, return None. `on_done` then runs
-        once, later, when the batch is committed or its result is unknown. With other acks, return
-        the outcome, and never call `on_done`.
+        With acks=-1 or 1, return None. `on_done` then runs once, later, when the batch is committed
+        or its result is unknown. Only acks=-1 obeys `min.insync.replicas`. With acks=0, return the
+        outcome, and never call `on_done`. With `unsafe.kafka.defaults`, that also goes for acks=1
+        if the partition has several replicas.
 
         Raises KafkaError if nothing was appended, for example NOT_LEADER_OR_FOLLOWER,
         NOT_ENOUGH_REPLICAS, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH or

@@ -343,6 +343,7 @@ class ReplicaManager:
             self._guard,
             self._leadership,
             self._went_offline,
+            acknowledges_early=self.configs.settings.acknowledges_early,
         )
 
     def _created(

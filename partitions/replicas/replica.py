@@ -95,6 +95,7 @@ class PartitionReplica:
     """An `interface.Replica` for handlers, and the `engine.Application` of its Raft group."""
 
     __slots__ = (
+        "_acknowledges_early",
         "_admitted",
         "_arrival_ms",
         "_closed_until_us",
@@ -131,6 +132,8 @@ class PartitionReplica:
         guard: DiskGuard,
         led: Callable[[PartitionReplica], None],
         failed: Callable[[PartitionReplica, str], None],
+        *,
+        acknowledges_early: bool,
     ) -> None:
         """`led` is called when `is_leader` changes, and `failed` when the replica goes offline."""
         self.creation = creation
@@ -157,6 +160,7 @@ class PartitionReplica:
         """The log's last `trim_check` that was started."""
         self._gaps: GapReader | None = None
         """None until a read has found nothing but batches without records."""
+        self._acknowledges_early = acknowledges_early
         self._insync = insync
         self._guard = guard
         self._led = led
@@ -283,8 +287,10 @@ class PartitionReplica:
         writer: PartitionWriter = PartitionWriter.PRODUCER,
     ) -> AppendOutcome | None:
         wanted = self._admit(writer, acks)
-        # With only one replica, clients may read a record as soon as it is acknowledged.
-        waits = acks == -1 or (acks == 1 and has_one_voter(self.group_handle))
+        waits = acks != 0
+        if acks == 1 and self._acknowledges_early:
+            # With only one replica, clients may read a record as soon as it is acknowledged.
+            waits = has_one_voter(self.group_handle)
         # Duplicates are detected before the disk is checked, so that the retry of a stored batch
         # succeeds even on a nearly full disk.
         if header.producer_id >= 0:

@@ -36,6 +36,8 @@ class ReplicaSettings(NamedTuple):
     reads: ReadLimits = ReadLimits()
     remote: RemoteLimits = RemoteLimits()
     lag_max_us: int = LAG_TIME_US
+    acknowledges_early: bool = False
+    """Whether `acks=1` is answered before the commit, as in Kafka (`unsafe.kafka.defaults`)."""
 
 
 class ReplicaConfigs:

@@ -107,6 +107,8 @@ class SimClient(Client):
         self.read_committed = False
         """If True, Fetch and ListOffsets stop at the last stable offset."""
         self.transactional_id: str | None = None
+        self.acks = -1
+        """The `acks` of `produce`: -1 (all) or 1."""
 
     @property
     def patience_us(self) -> int:
@@ -189,9 +191,9 @@ class SimClient(Client):
         return ProducerIdentity(response.producer_id, response.producer_epoch)
 
     async def produce(self, topic: str, partition: int, batch: bytes) -> int:
-        """Write one batch with acks=all; returns its base offset. Retries send the same batch."""
-        where = TopicPartition(topic, partition)
-        return await records.produce(self, where, batch, transactional_id=self.transactional_id)
+        """Write one batch; returns its base offset. Retries send the same batch."""
+        where, name = TopicPartition(topic, partition), self.transactional_id
+        return await records.produce(self, where, batch, transactional_id=name, acks=self.acks)
 
     async def pipeline(self, topic: str, partition: int, batches: list[bytes]) -> list[int]:
         """Send an idempotent producer's batches without waiting in between, as client libraries do.

@@ -5,6 +5,7 @@
 | a later record has its key            | removed                                       |
 | of an aborted transaction             | removed                                       |
 | the latest value of its key           | kept                                          |
+| without a key, also without a value   | kept                                          |
 | tombstone, compacted the first time   | kept, and gets a delete horizon               |
 | tombstone, past its horizon           | removed, unless an earlier batch is unreadable|
 | marker whose transaction has records  | kept                                          |
@@ -125,7 +126,7 @@ class CompactionFilter:
         kept = [
             number for number, key in enumerate(columns.keys) if latest(key, -1) <= base + number
         ]
-        if deleted := columns.tombstones:
+        if deleted := {number for number in columns.tombstones if columns.keys[number] is not None}:
             if not header.attributes & DELETE_HORIZON:
                 if not deleted.isdisjoint(kept):
                     return _with_horizon(header, columns, kept, self._horizon.next)

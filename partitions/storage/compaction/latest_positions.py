@@ -30,14 +30,14 @@ class LatestPositions:
     def __init__(self, start: int) -> None:
         self.end = start
         self._start = start
-        self._positions: dict[bytes | None, int] = {None: _NEVER}
-        self._unreadable: list[int] = []
-        """Base offsets of the batches that could not be decoded. They are kept, and their keys are
-        unknown."""
+        self._positions: dict[bytes | None, int] = {}
+        self._kept: list[int] = []
+        """Base offsets of the batches that no later ones can supersede: they have a record without
+        a key, or could not be decoded."""
         self._key_bytes = 0
         self._sorted = array("q")
         self.get = self._positions.get
-        """Looks up a key's last position. Records without a key always count as superseded."""
+        """Looks up a key's last position. Records without a key have none, and so stay."""
 
     def read(self, batches: Iterable[tuple[BatchHeader, Buffer]], bytes_max: int) -> bool:
         """Add the keys of these batches. Return False if they need more than `bytes_max` of memory;
@@ -52,7 +52,7 @@ class LatestPositions:
                 break
             self._add(header, batch)
             self.end = header.next_offset
-        self._sorted.extend(sorted([*self._positions.values(), *self._unreadable]))
+        self._sorted.extend(sorted([*self._positions.values(), *self._kept, _NEVER]))
         return fits
 
     def _add(self, header: BatchHeader, batch: Buffer) -> None:
@@ -60,16 +60,20 @@ class LatestPositions:
         try:
             keys = read_columns(batch, header).keys
         except KafkaError:
-            self._unreadable.append(header.base_offset)
-            self._key_bytes += _ENTRY_BYTES
+            self._keep(header)
             return
         before = len(positions)
         positions.update(zip(keys, count(header.base_offset), strict=False))
-        positions[None] = _NEVER
+        if positions.pop(None, None) is not None:
+            self._keep(header)
         if new := len(positions) - before:
             sizes = [len(key) for key in keys if key]
             # Which ones are new is not known: their size is an upper bound.
             self._key_bytes += new * _ENTRY_BYTES + min(sum(sizes), new * max(sizes, default=0))
+
+    def _keep(self, header: BatchHeader) -> None:
+        self._kept.append(header.base_offset)
+        self._key_bytes += _ENTRY_BYTES
 
     def outdate(self, header: BatchHeader) -> bool:
         """Return True if the header alone shows that later records supersede all records of its

@@ -1,4 +1,4 @@
-"""What `acks=1` promises: with one replica the record is there, with more the leader has it."""
+"""`acks=1` is answered when the record is committed, unless the broker behaves as Kafka does."""
 
 from __future__ import annotations
 
@@ -12,8 +12,9 @@ from tests.partitions.storage.kit import batch
 
 
 @pytest.mark.parametrize("replicas", [1, 3])
-def test_the_only_replica_answers_when_the_record_can_be_read(replicas: int) -> None:
-    cluster = SimCluster(1, 3)
+@pytest.mark.parametrize("is_unsafe", [False, True])
+def test_the_leader_answers_when_the_record_can_be_read(replicas: int, is_unsafe: bool) -> None:
+    cluster = SimCluster(1, 3, settings={"unsafe.kafka.defaults": str(is_unsafe)})
     cluster.start()
     client = cluster.client()
     written = AppendOutcome(ErrorCode.NONE, 1, -1, 0)
@@ -34,7 +35,7 @@ def test_the_only_replica_answers_when_the_record_can_be_read(replicas: int) -> 
         assert replica.high_watermark == 1
         await cluster.sleep(1_000_000)
         assert replica.high_watermark == 2
-        expected = (None, [(written, 2)]) if replicas == 1 else (written, [])
+        expected = (written, []) if is_unsafe and replicas > 1 else (None, [(written, 2)])
         assert (at_once, later) == expected
 
     cluster.run(work())

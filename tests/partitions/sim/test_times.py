@@ -140,7 +140,7 @@ def test_a_duplicate_gets_the_append_time_of_the_original():
     leader = cluster.replicas("t", 0)[cluster.leader("t", 0).node]
     stored = parse_header(leader.read(0, 1000, at_least_one=True)).max_timestamp
     wait(cluster, 1)
-    outcome = leader.append(memoryview(bytearray(data)), parse_header(data), acks=1, on_done=print)
+    outcome = leader.append(memoryview(bytearray(data)), parse_header(data), acks=0, on_done=print)
     assert outcome.log_append_time == stored >= before
 
 

@@ -100,6 +100,10 @@ def only_one_round(self: LatestPositions, batches: Any, bytes_max: int) -> bool:
     return True
 
 
+def records_without_a_key_are_dropped(self: LatestPositions, header: BatchHeader) -> None:
+    self._positions[None] = header.next_offset
+
+
 _read = LatestPositions.read
 MUTANTS: list[tuple[object, str, Callable[..., Any]]] = [
     (LatestPositions, "_add", the_latest_value_is_dropped),
@@ -107,6 +111,7 @@ MUTANTS: list[tuple[object, str, Callable[..., Any]]] = [
     (AbortedTransactions, "contain", aborted_records_are_kept),
     (OpenTransactions, "end", markers_go_before_their_records),
     (LatestPositions, "read", only_one_round),
+    (LatestPositions, "_keep", records_without_a_key_are_dropped),
 ]
 
 

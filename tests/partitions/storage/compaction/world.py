@@ -212,7 +212,11 @@ class World:
         self.check_markers(batches)
 
     def check_latest(self, kept: list[Record]) -> None:
-        """One record a key: the latest one, or none if that is an old tombstone."""
+        """One record a key: the latest one, or none if that is an old tombstone. Records without
+        a key all stay."""
+        keyless = [w.record for w in self.records.values() if w.record.key is None]
+        expect([each for each in kept if each.key is None] == keyless, "a keyless record is lost")
+        kept = [record for record in kept if record.key is not None]
         latest = {w.record.key: w.record for w in self.records.values() if w.record.key is not None}
         expect(len({record.key for record in kept}) == len(kept), "a key has two records")
         there = {record.key: record for record in kept}
@@ -221,7 +225,6 @@ class World:
                 expect(there.get(key) == record, f"{key!r} lost its latest value")
             else:
                 self.check_age(record.offset, key in there, f"the tombstone of {key!r}")
-        expect(there.keys() <= latest.keys(), "a record without a key was kept")
 
     def check_age(self, offset: int, is_there: bool, what: str) -> None:
         """A tombstone or marker stays for RETENTION_MS after its first compaction."""
