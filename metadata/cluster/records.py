@@ -77,7 +77,8 @@ class BrokerRegistered:
     incarnation: bytes
     """16 random bytes, new with every start of the process."""
     listeners: tuple[AdvertisedListener, ...]
-    """Empty from a restore or a forced recovery until the broker registers again."""
+    """Empty until the broker registers itself: after a restore or a forced recovery, and for a
+    voter that was given replicas before its first start."""
     peer_host: str
     peer_port: int
     rack: str | None

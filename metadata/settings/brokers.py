@@ -538,6 +538,7 @@ STORED_DATA: tuple[ConfigDef, ...] = (
     ),
 )
 
+DEFAULT_REPLICATION_FACTOR = "default.replication.factor"
 MIN_REPLICATION_FACTOR = "min.replication.factor"
 
 TOPICS_LIVES: tuple[ConfigDef, ...] = (
@@ -561,11 +562,12 @@ TOPICS_LIVES: tuple[ConfigDef, ...] = (
         dynamic=True,
     ),
     ConfigDef(
-        "default.replication.factor",
-        int32(1, low=1, high=7),
-        "Default number of replicas of new topics.",
+        DEFAULT_REPLICATION_FACTOR,
+        int32(3, low=1, high=7),
+        "Default number of replicas of new topics. Unless it is set, it is 1 in a cluster of fewer "
+        "than three brokers. Those that are down count, as do voters that have not started yet.",
         dynamic=True,
-        kafka_note="At most 7, so that the largest topic fits in one metadata entry.",
+        kafka_note="1 in Kafka. At most 7, so that the largest topic fits in one metadata entry.",
     ),
     ConfigDef(
         MIN_REPLICATION_FACTOR,

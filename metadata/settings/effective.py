@@ -129,6 +129,12 @@ def broker_entries(layers: BrokerLayers) -> dict[str, ConfigEntry]:
     }
 
 
+def with_default(entry: ConfigEntry, text: str) -> ConfigEntry:
+    """Describe a setting that is not set, and whose default depends on more than the settings."""
+    synonyms = [Synonym(entry.name, text, ConfigSource.DEFAULT)]
+    return _entry(entry.name, entry.definition, synonyms, entry.read_only)
+
+
 def cluster_entries(settings: Mapping[str, str]) -> dict[str, ConfigEntry]:
     """Describe only the settings that are set for all brokers. Other values may differ between
     brokers."""

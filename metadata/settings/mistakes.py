@@ -32,8 +32,8 @@ def likely_mistakes(
     """Return a warning for each likely mistake in the settings of broker `node`.
 
     `storage format` may be given another `node` and other `voters` than the settings have. Once
-    a broker `has_met_peers`, the cluster's metadata has the voters and their addresses, and may
-    have a default replication factor. Its settings may then be outdated without harm.
+    a broker `has_met_peers`, the cluster's metadata has the voters and their addresses. Its
+    settings may then be outdated without harm.
     """
     hosts = _Hosts(resolve)
     others = [voter.host for voter in voters if voter.node != node]
@@ -214,12 +214,8 @@ def _clients_on_loopback(
 def _replication(
     settings: BrokerSettings, node: int, voters: Sequence[VoterAddress]
 ) -> Iterator[str]:
-    factor = max(settings.integer(FACTOR), settings.integer("min.replication.factor"))
-    if len(voters) >= 3 and factor == 1 and FACTOR not in settings.static:
-        yield (
-            f"{FACTOR} is not set, so a new topic gets one replica, and loses its records with one "
-            f"disk, although there are {len(voters)} voters: set it to 3, or to 1 if you mean that"
-        )
+    chosen = settings.integer(FACTOR) if FACTOR in settings.static else 1
+    factor = max(chosen, settings.integer("min.replication.factor"))
     is_sole_voter = [voter.node for voter in voters] == [node] and not settings.bootstrap
     if is_sole_voter and factor > settings.integer("broker.workers"):
         yield (

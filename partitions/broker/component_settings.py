@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from metadata.cluster.decisions import TopicDefaults
+from metadata.cluster.decisions.default_replication import default_factor
+from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.reconciling.situation import BalancingSettings
 from metadata.settings import BrokerSettings
@@ -101,9 +103,9 @@ def quota_windows(live: LiveSettings) -> QuotaWindows:
     return QuotaWindows(clients_s * 1_000_000, controller_s * 1_000_000, window_s * 1_000_000)
 
 
-def topic_defaults(live: LiveSettings) -> TopicDefaults:
+def topic_defaults(live: LiveSettings, image: MetadataImage) -> TopicDefaults:
     """Return the current default numbers of partitions and replicas of a new topic."""
-    return TopicDefaults(live.integer("num.partitions"), live.integer("default.replication.factor"))
+    return TopicDefaults(live.integer("num.partitions"), default_factor(image, live.layers()))
 
 
 def balancing_settings(live: LiveSettings) -> BalancingSettings:

@@ -9,6 +9,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import TypedDict
 
+from metadata.cluster.decisions.default_replication import default_factor
 from metadata.cluster.feature_levels import GROUP_PRINCIPALS
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
@@ -16,6 +17,8 @@ from metadata.cluster.records import BrokerRegistered, ConfigResource, ConfigRes
 from metadata.quorum.leader_notices import LeaderNotices
 from metadata.rpc import Rpc
 from metadata.settings import ConfigEntry, TopicEntries, broker_entries, group_entries
+from metadata.settings.brokers import DEFAULT_REPLICATION_FACTOR
+from metadata.settings.effective import ConfigSource, with_default
 from partitions.api import SessionServices, registry
 from partitions.api.admin.new_delay_topics import NewDelayTopics
 from partitions.api.admin.services import AdminServices
@@ -216,13 +219,19 @@ class ConfigAccess:
 
     def of_broker(self) -> Mapping[str, ConfigEntry]:
         """Return every setting of this broker, with the source of its value.
-        `controller.quorum.voters` shows the present voters instead of the initial ones."""
+        `controller.quorum.voters` shows the present voters instead of the initial ones, and the
+        default of `default.replication.factor` is that for the cluster's size: programs such as
+        Debezium create their topics with it."""
         layers, image = self._live.layers(), self._image()
         voters = [image.brokers[node] for node in image.voters if node in image.brokers]
         if voters:
             present = ",".join([str(_voter(broker.registration)) for broker in voters])
             layers = layers._replace(static={**layers.static, VOTERS: present})
-        return broker_entries(layers)
+        entries = broker_entries(layers)
+        factor = entries[DEFAULT_REPLICATION_FACTOR]
+        if factor.source is ConfigSource.DEFAULT:
+            entries[factor.name] = with_default(factor, str(default_factor(image, layers)))
+        return entries
 
     def stored(self) -> ObjectStore | None:
         """Return a client for the object store that is configured for tiered storage, or None if

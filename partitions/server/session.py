@@ -127,6 +127,7 @@ class KafkaSession:
         "_backlog",
         "_bare",
         "_buffered",
+        "_connected_us",
         "_consuming",
         "_counters",
         "_delayed",
@@ -221,6 +222,7 @@ class KafkaSession:
         """Whether a response was dropped after the client hung up, so that all later ones are."""
         self._requests = self._received_bytes = self._sent_bytes = 0
         self.connection_id = connection_id
+        self._connected_us = services.reactor.now_us()
         self.peer = peer
         self.address = peer.rpartition(":")[0]
         self._meter = ConnectionMeter(services.client_traffic, self.address)
@@ -581,6 +583,7 @@ class KafkaSession:
             now_us,
             self._on_fault,
             usage,
+            self._connected_us,
         )
         self._requests += 1
         counters = self._counters.of(api.key)
@@ -790,7 +793,10 @@ class KafkaSession:
         self._slots.clear()
 
     def _on_fault(self, key: int, error: Exception) -> None:
-        self.broken(_place(key), error)
+        if isinstance(error, CloseConnection):
+            self.end(str(error))
+        else:
+            self.broken(_place(key), error)
 
     def broken(self, place: str, error: Exception) -> None:
         """Give an unexpected exception to `raftlog.boundary`, and close the connection.

@@ -141,7 +141,7 @@ class TransactionalProducer(SimClient):
             producer_epoch=self.identity.epoch,
             committed=commits,
         )
-        response = await self.request(self._home, request)
+        response = await self.request(self._home, request, idempotent=True)
         self._added.clear()
         if self._implicit:
             self.identity = ProducerIdentity(response.producer_id, response.producer_epoch)

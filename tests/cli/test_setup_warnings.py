@@ -88,7 +88,6 @@ MISTAKES = [
     (LOCALHOST, "advertises the loopback address localhost:9092"),
     ({"listeners": None}, "advertises the loopback address 127.0.0.1:9092"),
     ({"listeners": None, "advertised.listeners": "PLAINTEXT://a:9092"}, "listeners is not set"),
-    ({"default.replication.factor": None}, "a new topic gets one replica"),
     ({VOTERS: voters("broker1.example:9192")}, "the only voter"),
 ]
 LEGITIMATE = {
@@ -135,6 +134,8 @@ LEGITIMATE = {
         VOTERS: voters(*[f"broker1.example:{9192 - n}" for n in (0, 1, 2)]),
     },
     "an observer": {"node.id": 4, "peer.listener": "broker4.example:9192"},
+    "the default replicas": {"default.replication.factor": None},
+    "one broker": {"default.replication.factor": None, VOTERS: voters("broker1.example:9192")},
     "scratch data": {"default.replication.factor": 1},
     "a minimum": {"default.replication.factor": None, "min.replication.factor": 3},
     "three workers": {VOTERS: voters("broker1.example:9192"), "broker.workers": 3},
@@ -157,7 +158,6 @@ def test_a_legitimate_setup_gets_none(name):
     [
         ({VOTERS: voters("broker1.example:9192")}, False),  # The cluster has grown.
         ({"peer.listener": "moved.example:9192"}, False),
-        ({"default.replication.factor": None}, False),  # It may be set for the whole cluster.
         ({"peer.advertised.listener": OTHERS[0]}, True),
         (LOCALHOST, True),
     ],
@@ -204,7 +204,7 @@ def test_lint_and_format_warn_alike_and_succeed(quorate, tmp_path, monkeypatch):
     mount = f"1 2 {os.major(device)}:{os.minor(device)} / /x rw - tmpfs tmpfs rw\n"
     monkeypatch.setattr(kernel, "read", lambda path: mount if "mountinfo" in str(path) else "")
     file, changes = tmp_path / "1.toml", {"log.dirs": str(tmp_path / "new/data")}
-    file.write_text(text_of(changes | {"default.replication.factor": None}))
+    file.write_text(text_of(changes | {VOTERS: voters("broker1.example:9192")}))
     linted = quorate("config", "lint", str(file))
     formatted = quorate("storage", "format", f"--config={file}", "--cluster-id=c", "-o", "json")
     assert (linted.code, formatted.code) == (ExitCode.OK, ExitCode.OK)

@@ -39,9 +39,11 @@ class RequestContext(NamedTuple):
     """The monotonic time at which the request was decoded."""
     on_fault: Callable[[int, Exception], None]
     """Takes the API key and an unexpected exception, closes the connection, and reports the
-    exception to the process's `Boundary`."""
+    exception to the process's `Boundary`. A `CloseConnection` only closes it."""
     usage: ClientUsage = UNCOUNTED
     """The client's counters, to which a handler adds the bytes of each topic."""
+    connected_us: int = 0
+    """The monotonic time at which the connection was accepted."""
 
 
 def guarded(context: RequestContext, callback: Callable[P, None]) -> Callable[P, None]:

@@ -9,13 +9,14 @@ from __future__ import annotations
 
 from functools import partial
 
-from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.context import Answer, CloseConnection, RequestContext
 from partitions.api.framework.coroutines import run_part
 from partitions.api.framework.gather import Gather
 from partitions.api.transactions.errors import OPEN, shown
 from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.runtime.open_changes import Producer
-from partitions.coordinators.transactions.coordinator import MARKERS_US
+from partitions.coordinators.transactions.connections import ClientConnection
+from partitions.coordinators.transactions.coordinator import MARKERS_US, STALE_CONNECTION
 from partitions.coordinators.transactions.transaction import BUMPS_EPOCH
 from partitions.errors import ErrorCode
 from partitions.security import Operation, transaction_resource
@@ -41,12 +42,18 @@ def handle(
     body = _Response(error_code=OPEN.value)
     gather: Gather[_Response] = Gather()
     producer = Producer(request.producer_id, request.producer_epoch)
+    connection = ClientConnection(context.connection_id, context.connected_us)
 
     async def end() -> None:
-        decide = partial(coordinator.end, name, producer, request.committed, version)
+        decide = partial(coordinator.end, name, producer, request.committed, version, connection)
         error, (body.producer_id, body.producer_epoch) = await Call[tuple[ErrorCode, Producer]](
             lambda done: decide(lambda error, successor: done((error, successor)))
         )
+        if error is STALE_CONNECTION:
+            raise CloseConnection(
+                f"an EndTxn of {name!r} may be a delayed copy, because its connection is older "
+                "than the open transaction; a running producer repeats it on a new one"
+            )
         if error is ErrorCode.NONE:
             body.error_code = error.value
             error = await Call[ErrorCode](partial(coordinator.after_commit_markers, name))

@@ -13,6 +13,7 @@ from partitions.api.framework.gather import Gather
 from partitions.api.transactions.errors import OPEN, shown
 from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.runtime.open_changes import Producer
+from partitions.coordinators.transactions.connections import ClientConnection
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import CONSUMER_OFFSETS, INTERNAL_TOPICS
 from partitions.security import (
@@ -100,8 +101,12 @@ def _add(
         gather.arrived()
 
     gather.expect()
-    act = coordinator.check_partitions if wanted.verify_only else coordinator.add_partitions
-    act(name, Producer(wanted.producer_id, wanted.producer_epoch), faults, guarded(context, done))
+    producer, answer = Producer(wanted.producer_id, wanted.producer_epoch), guarded(context, done)
+    if wanted.verify_only:
+        coordinator.check_partitions(name, producer, faults, answer)
+    else:
+        connection = ClientConnection(context.connection_id, context.connected_us)
+        coordinator.add_partitions(name, producer, faults, connection, answer)
     return results
 
 
@@ -173,7 +178,10 @@ def add_offsets(
             try:
                 coordinator = services.transactions.find(name)
                 added = [(CONSUMER_OFFSETS, partition)]
-                error = await Call(partial(coordinator.add_partitions, name, producer, added))
+                connection = ClientConnection(context.connection_id, context.connected_us)
+                error = await Call(
+                    partial(coordinator.add_partitions, name, producer, added, connection)
+                )
             except KafkaError as refusal:
                 error = refusal.code
         body.error_code = shown(error, context.api_version, ABORTABLE_VERSION, FENCED_VERSION).value

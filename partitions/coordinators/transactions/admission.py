@@ -75,5 +75,7 @@ class TransactionAdmission:
         except KafkaError as error:
             done(error.code)
             return
-        ask = coordinator.add_partitions if adds else coordinator.check_partitions
-        ask(name, Producer(producer_id, epoch), partitions, done)
+        if adds:
+            coordinator.add_partitions(name, Producer(producer_id, epoch), partitions, None, done)
+        else:
+            coordinator.check_partitions(name, Producer(producer_id, epoch), partitions, done)

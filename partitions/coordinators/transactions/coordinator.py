@@ -14,6 +14,10 @@ from partitions.coordinators.runtime.loading import Batches
 from partitions.coordinators.runtime.open_changes import NO_PRODUCER, Producer
 from partitions.coordinators.runtime.state import Done, StateChange
 from partitions.coordinators.transactions import records, transaction
+from partitions.coordinators.transactions.connections import (
+    ClientConnection,
+    TransactionConnections,
+)
 from partitions.coordinators.transactions.markers import MarkerSender
 from partitions.coordinators.transactions.records import TransactionKey
 from partitions.coordinators.transactions.request_queues import RequestQueues
@@ -52,6 +56,9 @@ exceed this size, new transactional ids are refused."""
 SLICE_IDS = 500
 """The coordinator processes this many transactional ids before it lets other work run on the event
 loop, when it loads them, resumes their transactions, or checks them for expiry."""
+STALE_CONNECTION = ErrorCode.NETWORK_EXCEPTION
+"""The answer to an EndTxn that may be a delayed copy (`connections`). It is not sent: the
+connection must be closed instead."""
 
 
 class TransactionSettings(NamedTuple):
@@ -117,6 +124,7 @@ class TransactionCoordinator(PartitionCoordinator):
         self._timed_out = timed_out
         self._unheard = unheard
         self._queues = RequestQueues(self._reactor)
+        self._connections = TransactionConnections(self._reactor.now_us())
         self._timers = Deadlines[str](self._reactor, self._abort_if_expired, PAUSED_US)
         self._adds: dict[tuple[str, Producer], list[tuple[frozenset[TopicPartition], Done]]] = {}
         """`add_partitions` calls that wait behind earlier requests, by (transactional id,
@@ -248,6 +256,7 @@ class TransactionCoordinator(PartitionCoordinator):
     # --- the end of transactions
 
     def _send_markers(self, name: str, current: Transaction) -> None:
+        self._connections.ended(name)
         end = TransactionEnd(
             current.producer_id,
             current.epoch,
@@ -444,14 +453,26 @@ class TransactionCoordinator(PartitionCoordinator):
 
     @answers_later()
     def add_partitions(
-        self, name: str, producer: Producer, partitions: Iterable[TopicPartition], done: Done
+        self,
+        name: str,
+        producer: Producer,
+        partitions: Iterable[TopicPartition],
+        connection: ClientConnection | None,
+        done: Done,
     ) -> None:
-        """Add partitions to the producer's transaction, or begin one.
+        """Add partitions to the producer's transaction, or begin one. `connection` is the
+        client's, or None if the leader of the partitions asks.
 
         Leaders of several partitions may ask at the same time: one record is written for all.
         """
+
+        def added(error: ErrorCode) -> None:
+            if error is ErrorCode.NONE and self._is_open(name, producer):
+                self._connections.added(name, connection, self._reactor.now_us())
+            done(error)
+
         adds = self._adds.setdefault((name, producer), [])
-        adds.append((frozenset(partitions), done))
+        adds.append((frozenset(partitions), added))
         if len(adds) > 1:
             return
 
@@ -494,7 +515,13 @@ class TransactionCoordinator(PartitionCoordinator):
 
     @answers_later(NO_PRODUCER)
     def end(
-        self, name: str, producer: Producer, commits: bool, version: int, done: OnProducer
+        self,
+        name: str,
+        producer: Producer,
+        commits: bool,
+        version: int,
+        connection: ClientConnection,
+        done: OnProducer,
     ) -> None:
         """Handle EndTxn: commit or abort the transaction. `done` is called when the decision is
         committed, before the markers are written. That also holds for a repeated request."""
@@ -512,12 +539,24 @@ class TransactionCoordinator(PartitionCoordinator):
             def change(fresh_id: int, now_ms: int) -> Transaction:
                 return transaction.end(current, producer, commits, version, fresh_id, now_ms)
 
-            if current is None or version < BUMPS_EPOCH:
+            shares_epoch = version < BUMPS_EPOCH and self._is_open(name, producer)
+            if shares_epoch and not self._connections.may_end(name, connection):
+                done(STALE_CONNECTION, NO_PRODUCER)
+            elif current is None or version < BUMPS_EPOCH:
                 self._change(name, current, partial(change, NONE), done)
             else:
                 self._with_fresh_id(name, current, change, done)
 
         self._queues.enter(name, run, lambda error: done(error, NO_PRODUCER))
+
+    def _is_open(self, name: str, producer: Producer) -> bool:
+        """Return whether this producer has an open transaction."""
+        current = self.get(name)
+        return (
+            current is not None
+            and current.status is TransactionStatus.ONGOING
+            and producer == (current.producer_id, current.epoch)
+        )
 
     @answers_later()
     def after_commit_markers(self, name: str, done: Done) -> None:

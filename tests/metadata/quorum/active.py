@@ -70,7 +70,7 @@ class Rig:
         self.app = FakeApp()
         self.rpc = Rpc(process, ME, lambda node, body: self._carry(self.client, ME, body))
         self.client = Rpc(process, OTHER, lambda node, body: self._carry(self.rpc, OTHER, body))
-        wanted = ControllerSettings("cluster", lambda: TopicDefaults(1, 1), 9_000_000)
+        wanted = ControllerSettings("cluster", lambda image: TopicDefaults(1, 1), 9_000_000)
         self.controller = Controller(process, self.rpc, self.app, wanted)  # type: ignore[arg-type]
         self.app.lead(SoftState(Role.LEADER, 1, ME, True))
         self.settle(Outcome.DONE)

@@ -121,7 +121,6 @@ KAFKA_DEFAULTS = {
     "min.cleanable.dirty.ratio": 0.5,
     "min.compaction.lag.ms": 0,
     "num.partitions": 1,
-    "default.replication.factor": 1,
     "auto.create.topics.enable": True,
     "socket.request.max.bytes": 104_857_600,
     "connections.max.idle.ms": 600_000,

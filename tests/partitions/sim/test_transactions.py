@@ -1,7 +1,7 @@
-"""Requests that arrive after their transaction. With version 1, they may end the next one.
+"""Requests that arrive after their transaction. They do not affect the next one.
 
-That is the hole that KIP-890 closes: with version 1, all transactions of a producer have the same
-epoch, so their coordinator cannot tell a late request from one of the present transaction.
+With version 1, all transactions of a producer have the same epoch, so their coordinator tells a
+late request by its connection. With version 2 (KIP-890), the epoch shows it.
 """
 
 from __future__ import annotations
@@ -108,8 +108,8 @@ def test_only_committed_transactions_are_read(version: int) -> None:
     assert world.cluster.run(story()) == {b"1", b"3"}
 
 
-@pytest.mark.parametrize(("version", "seen"), [(1, {b"1", b"2"}), (2, {b"1"})])
-def test_a_late_commit_commits_what_the_client_aborts(version: int, seen: set[bytes]) -> None:
+@pytest.mark.parametrize("version", [1, 2])
+def test_a_late_commit_does_not_commit_what_the_client_aborts(version: int) -> None:
     world = World(version)
 
     async def story() -> set[bytes | None]:
@@ -118,19 +118,14 @@ def test_a_late_commit_commits_what_the_client_aborts(version: int, seen: set[by
         late_us = await world.late(world.producer.end(commits=True), TRANSACTION_STATE)
         await world.write(0, b"2")
         await world.until_after(late_us)
-        try:
-            await world.producer.end(commits=False)
-        except ClientError as error:
-            if error.retriable:
-                raise
+        await world.producer.end(commits=False)
         return await world.committed()
 
-    assert world.cluster.run(story()) == seen
+    assert world.cluster.run(story()) == {b"1"}
 
 
-@pytest.mark.parametrize(("version", "seen"), [(1, {b"3"}), (2, {b"2", b"3"})])
-def test_a_late_abort_tears_the_next_transaction(version: int, seen: set[bytes]) -> None:
-    """With version 1, an acknowledged write of a committed transaction is lost."""
+@pytest.mark.parametrize("version", [1, 2])
+def test_a_late_abort_does_not_tear_the_next_transaction(version: int) -> None:
     world = World(version)
 
     async def story() -> set[bytes | None]:
@@ -143,7 +138,7 @@ def test_a_late_abort_tears_the_next_transaction(version: int, seen: set[bytes])
         await world.producer.end(commits=True)
         return await world.committed()
 
-    assert world.cluster.run(story()) == seen
+    assert world.cluster.run(story()) == {b"2", b"3"}
 
 
 @pytest.mark.parametrize("version", [1, 2])
