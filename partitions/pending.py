@@ -16,10 +16,13 @@ class Pending(Generic[T]):
     """A result that arrives later. It is resolved at most once, and its single callback may be
     registered with `then` before or after that."""
 
-    __slots__ = ("_callback", "_value", "done")
+    __slots__ = ("_callback", "_value", "done", "holds_back")
 
     def __init__(self) -> None:
         self.done = False
+        self.holds_back = False
+        """Whether this is the response to a request that has not taken all its effect yet, so that
+        even pipelined requests must wait behind it."""
         self._value: T | None = None
         self._callback: Callable[[T], None] | None = None
 

@@ -103,8 +103,7 @@ MEANINGS: dict[ErrorCode, Meaning] = {
     ),
     ErrorCode.NOT_ENOUGH_REPLICAS: Meaning(
         "Fewer replicas are in sync than `min.insync.replicas`, the schemas of records cannot "
-        "be looked up, the transaction's coordinator is not ready, or the request has too many "
-        "records to decode. The batch was not written.",
+        "be looked up, or the transaction's coordinator is not ready. The batch was not written.",
         "`quorate cluster status` names the brokers that are missing; clients retry.",
     ),
     ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND: Meaning(
@@ -483,5 +482,7 @@ BETWEEN_BROKERS = frozenset(
     }
 )
 """Brokers return these to each other; clients never see them."""
-TRANSLATED = frozenset({ErrorCode.INVALID_FETCH_SIZE, ErrorCode.RECORD_LIST_TOO_LARGE})
-"""Named only where a group's coordinator translates codes."""
+TRANSLATED = frozenset(
+    {ErrorCode.INVALID_FETCH_SIZE, ErrorCode.NETWORK_EXCEPTION, ErrorCode.RECORD_LIST_TOO_LARGE}
+)
+"""Named only where a coordinator's code is translated into another, or closes the connection."""

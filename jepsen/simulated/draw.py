@@ -115,7 +115,7 @@ SETTINGS: Final[Mapping[str, Sequence[str]]] = {
     "raft.max.append.bytes": ("2000",),
     "replica.selector.class": ("org.apache.kafka.common.replica.RackAwareReplicaSelector",),
     "log.index.cache.bytes": ("0", "4096"),
-    "log.record.validation": ("records",),
+    "log.record.validation": ("header",),
     "log.scrub.interval.ms": ("3000",),
     "log.retention.check.interval.ms": ("500",),
     "follower.catch.up.partitions.max": ("1",),

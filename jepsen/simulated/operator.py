@@ -90,7 +90,7 @@ BROKER_CHOICES: Final[Mapping[str, Sequence[str]]] = {
     "log.cleaner.backoff.ms": ("300", "2000"),
     "log.scrub.interval.ms": ("1000", "2000"),
     "log.index.cache.bytes": ("0", "4096"),
-    "log.record.validation": ("records",),
+    "log.record.validation": ("header",),
 }
 TOPIC_CHOICES: Final[Mapping[str, Sequence[str]]] = {
     "segment.bytes": ("1024", "100000"),

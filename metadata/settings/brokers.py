@@ -411,10 +411,10 @@ LIMITS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "log.record.validation",
-        string("header", OneOfWords(("header", "records"))),
-        "How much of a produced batch the broker validates. With `header`, only its header and "
-        "CRC: a batch with malformed records is stored, and its consumers fail on it. With "
-        "`records`, every record too, which costs CPU time. Records are always validated in "
+        string("records", OneOfWords(("header", "records"))),
+        "How much of a produced batch the broker validates. With `records`, every record. With "
+        "`header`, only its header and CRC, which saves CPU time: a batch with malformed records "
+        "is then stored, and can hide later ones from consumers. Records are always validated in "
         "compacted topics, in delay topics, and in topics that check schemas.",
         dynamic=True,
         kafka_note="Kafka has no such setting, and always checks the records.",

@@ -60,7 +60,7 @@ UNAVAILABLE: Mapping[str, tuple[UnreadSetting, ...]] = {
     "this limit is not available in this release": (
         UnreadSetting("max.connections.per.ip.overrides", STRING, "", dynamic=True),
     ),
-    "a batch that the broker decodes is limited to 8 MiB, or to `max.message.bytes` if larger": (
+    "a decompressed batch has a fixed limit, which a larger `max.message.bytes` raises": (
         UnreadSetting(
             "max.decompressed.message.bytes",
             INT,

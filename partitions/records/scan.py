@@ -1,4 +1,4 @@
-"""Checks in one pass that the records of a batch are well-formed, and collects their timestamps.
+"""Checks in one pass that the records of a batch are well-formed, without an object for each.
 
 The scanner is one inlined loop, because in plain Python a function call costs as much as a record.
 It copies no whole keys or values. Most varints take one or two bytes, and their lowest bit is the
@@ -7,7 +7,7 @@ sign (zigzag).
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from typing import Final
 
 from partitions.errors import KafkaError
 from partitions.records.compression import decompress
@@ -22,109 +22,185 @@ from partitions.records.record import invalid, read_varint, write_varint
 from raftlog.types import Buffer
 
 SCANNED_BYTES_MAX = 8 * 1024 * 1024
-"""A batch's records are only scanned on the event loop if they decompress to at most this many
+"""A batch's records are only decompressed on the event loop if they have at most this many
 bytes."""
 TIMESTAMP_MAX = 2**63 - 1
 START_BYTES: Final = 5
 """Schema-aware serializers begin a key or value with this many bytes: a zero, and the schema id."""
 _NULL: Final = 1
 """The zigzag encoding of -1, the length of a null key or value."""
+_SMALL: Final = 2**60
+_UNFILLED: Final = "the record's content does not fill its length"
 
 
-class Scanned(NamedTuple):
-    """What `scan_records` has found while validating one batch's records: their timestamps, those
-    with null keys or wrong offset deltas, and optionally the first bytes of keys and values."""
+class RecordScan:
+    """One pass over the records of a batch, which can be made in steps.
 
-    deltas: list[int]
-    """The timestamp of each record, relative to the batch's base timestamp."""
-    keyless: list[int]
-    """The indexes of the records whose key is null."""
-    misnumbered: list[int]
-    """The indexes of the records whose offset delta differs from their index."""
-    key_starts: set[bytes]
-    value_starts: set[bytes]
-    """The distinct prefixes of START_BYTES bytes of the batch's non-null values, which hold their
-    schema ids. A shorter value gives empty bytes. The set is only filled on request, and
-    `key_starts` is the same for keys."""
-
-
-def scan_records(data: bytes, count: int, *, keys: bool = False, values: bool = False) -> Scanned:
-    """Check that `data` consists of exactly `count` well-formed records, and return what the pass
-    found.
-
-    `keys` and `values` also collect their first bytes, for schema validation. Raises
-    KafkaError(INVALID_RECORD), which names the first malformed record.
+    Its unit of work is a record or a header. Its results cover the records up to `number`.
     """
-    found = Scanned([], [], [], set(), set())
-    try:
-        end = _scan(data, count, found, keys, values)
-    except IndexError:
-        reason = f"the data ends, and the batch counts {count} records"
-        raise _malformed(found, reason) from None
-    except KafkaError as error:
-        raise _malformed(found, error.message) from None
-    if end != len(data):
-        raise invalid(f"{len(data) - end} bytes follow the {count} records")
-    return found
+
+    def __init__(
+        self,
+        data: bytes,
+        count: int,
+        *,
+        needs_keys: bool = False,
+        deltas: range | None = None,
+        keys: bool = False,
+        values: bool = False,
+    ) -> None:
+        """Prepare to check that `data` consists of exactly `count` well-formed records.
+
+        `needs_keys` fills `keyless`, and `deltas` fills `untimely`. `keys` and `values` collect
+        their first bytes, for schema validation.
+        """
+        self.data = data
+        self.number = 0
+        """The index of the next record."""
+        self.latest = -(2**63)
+        """The largest timestamp, relative to the batch's base timestamp."""
+        self.untimely: list[tuple[int, int]] = []
+        """The index and relative timestamp of each record that is outside of `deltas`."""
+        self.keyless: list[int] = []
+        """The indexes of the records whose key is null."""
+        self.misnumbered = -1
+        """The index of the first record whose offset delta differs from it, or -1."""
+        self.key_starts: set[bytes] = set()
+        self.value_starts: set[bytes] = set()
+        """The distinct prefixes of START_BYTES bytes of the batch's non-null values, which hold
+        their schema ids. A shorter value gives empty bytes. `key_starts` is the same for keys."""
+        self.is_done = False
+        self._count = count
+        self._end = 0
+        self._needs_keys, self._keys, self._values = needs_keys, keys, values
+        self._deltas = deltas
+        self._headers_at = self._headers_left = 0
+        """Where the record `number` goes on, if a step has ended among its headers."""
+
+    def advance(self, work_max: int) -> int:
+        """Scan on for at most `work_max` units of work, and return how many it took.
+
+        Raises KafkaError(INVALID_RECORD), which names the first malformed record.
+        """
+        try:
+            work = self._finish_headers(work_max) if self._headers_left else 0
+            if not self._headers_left:
+                work += self._scan(work_max - work)
+        except IndexError:
+            reason = f"the data ends, and the batch counts {self._count} records"
+            raise _malformed(self.number, reason) from None
+        except KafkaError as error:
+            raise _malformed(self.number, error.message) from None
+        self.is_done = self.number >= self._count
+        if self.is_done and self._end != len(self.data):
+            raise invalid(f"{len(self.data) - self._end} bytes follow the {self._count} records")
+        return work
+
+    def _finish_headers(self, work_max: int) -> int:
+        count = min(self._headers_left, work_max)
+        self._headers_at = _skip_headers(self.data, self._headers_at, count)
+        self._headers_left -= count
+        if not self._headers_left:
+            if self._headers_at != self._end:
+                raise invalid(_UNFILLED)
+            self.number += 1
+        return count
+
+    def _scan(self, work_max: int) -> int:  # noqa: C901 - calls would double its time
+        data, end, latest, number = self.data, self._end, self.latest, self.number
+        needs_keys, keys, values, deltas = self._needs_keys, self._keys, self._values, self._deltas
+        # Compiled code compares numbers quickly only if they fit a machine word.
+        low, high = -_SMALL, _SMALL
+        if deltas is not None:
+            low, high = max(deltas.start, low), min(deltas.stop - 1, high)
+        key_start: bytes | None = None
+        value_start: bytes | None = None
+        count, data_bytes, work = self._count, len(data), 0
+        try:
+            while number < count and work < work_max:
+                size, at = data[end], end + 1
+                if size > 0x7F:
+                    size, at = size & 0x7F | data[at] << 7, at + 1
+                    if size > 0x3FFF:
+                        size, at = _long(data, end)
+                end = at + (size >> 1)
+                if size & 1 or end > data_bytes:
+                    raise invalid(_UNFILLED)
+                delta, at = data[at + 1], at + 2
+                if delta > 0x7F:
+                    delta, at = delta & 0x7F | data[at] << 7, at + 1
+                    if delta > 0x3FFF:
+                        delta, at = _long(data, at - 2)
+                delta = ~(delta >> 1) if delta & 1 else delta >> 1
+                if delta > latest:
+                    latest = delta
+                if not low <= delta <= high and deltas is not None and delta not in deltas:
+                    self.untimely.append((number, delta))
+                offset, at = data[at], at + 1
+                if offset > 0x7F:
+                    offset, at = offset & 0x7F | data[at] << 7, at + 1
+                    if offset > 0x3FFF:
+                        offset, at = _long(data, at - 2)
+                if offset != number + number and self.misnumbered < 0:
+                    self.misnumbered = number
+                length, at = data[at], at + 1
+                if length != _NULL:
+                    first = at
+                    at = at + (length >> 1) if not length & 0x81 else _skip(data, at - 1)
+                    if keys:
+                        while data[first - 1] > 0x7F:
+                            first += 1
+                        stop = first + START_BYTES
+                        start = data[first:stop] if stop <= at else b""
+                        if start != key_start:
+                            self.key_starts.add(key_start := start)
+                elif needs_keys:
+                    self.keyless.append(number)
+                length, first = data[at], at + 1
+                if not length & 0x81:
+                    at += 1 + (length >> 1)
+                elif not length & 1 and data[at + 1] < 0x80:
+                    at += 2 + ((length & 0x7F | data[at + 1] << 7) >> 1)
+                else:
+                    at = _skip(data, at)
+                if values and length != _NULL:
+                    while data[first - 1] > 0x7F:
+                        first += 1
+                    stop = first + START_BYTES
+                    start = data[first:stop] if stop <= at else b""
+                    if start != value_start:
+                        self.value_starts.add(value_start := start)
+                work += 1
+                if data[at]:
+                    headers, at = read_varint(data, at)
+                    if not 0 <= headers <= end - at:
+                        raise invalid(f"it counts {headers} headers")
+                    if work + headers > work_max:
+                        self._headers_at, self._headers_left = at, headers
+                        break
+                    at = _skip_headers(data, at, headers)
+                    work += headers
+                else:
+                    at += 1
+                if at != end:
+                    raise invalid(_UNFILLED)
+                number += 1
+        finally:
+            self._end, self.latest, self.number = end, latest, number
+        return work
 
 
-def _malformed(found: Scanned, reason: str) -> KafkaError:
-    return invalid(f"record {len(found.deltas)} of the batch is malformed: {reason}")
+def scan_records(
+    data: bytes, count: int, *, keys: bool = False, values: bool = False
+) -> RecordScan:
+    """Make a whole `RecordScan` at once."""
+    scan = RecordScan(data, count, keys=keys, values=values)
+    scan.advance(len(data) + 1)
+    return scan
 
 
-def _scan(data: bytes, count: int, found: Scanned, keys: bool, values: bool) -> int:  # noqa: C901 - calls would double its time
-    """Scan `count` records into `found`, and return the position after them."""
-    deltas = found.deltas
-    end = 0
-    key_start: bytes | None = None
-    value_start: bytes | None = None
-    for number in range(count):
-        size, at = data[end], end + 1
-        if size > 0x7F:
-            size, at = size & 0x7F | data[at] << 7, at + 1
-            if size > 0x3FFF:
-                size, at = _long(data, end)
-        end = at + (size >> 1)
-        delta, at = data[at + 1], at + 2
-        if delta > 0x7F:
-            delta, at = _long(data, at - 1)
-        offset, at = data[at], at + 1
-        if offset > 0x7F:
-            offset, at = offset & 0x7F | data[at] << 7, at + 1
-            if offset > 0x3FFF:
-                offset, at = _long(data, at - 2)
-        if offset != number + number:
-            found.misnumbered.append(number)
-        length, at = data[at], at + 1
-        if length == _NULL:
-            found.keyless.append(number)
-        else:
-            first = at
-            at = at + (length >> 1) if not length & 0x81 else _skip(data, at - 1)
-            if keys:
-                while data[first - 1] > 0x7F:
-                    first += 1
-                start = data[first : first + START_BYTES] if at - first >= START_BYTES else b""
-                if start != key_start:
-                    found.key_starts.add(key_start := start)
-        length, first = data[at], at + 1
-        if not length & 0x81:
-            at += 1 + (length >> 1)
-        elif not length & 1 and data[at + 1] < 0x80:
-            at += 2 + ((length & 0x7F | data[at + 1] << 7) >> 1)
-        else:
-            at = _skip(data, at)
-        if values and length != _NULL:
-            while data[first - 1] > 0x7F:
-                first += 1
-            start = data[first : first + START_BYTES] if at - first >= START_BYTES else b""
-            if start != value_start:
-                found.value_starts.add(value_start := start)
-        at = _skip_headers(data, at, end) if data[at] else at + 1
-        if at != end or size & 1 or end > len(data):
-            raise invalid("the record's content does not fill its length")
-        deltas.append(~(delta >> 1) if delta & 1 else delta >> 1)
-    return end
+def _malformed(number: int, reason: str) -> KafkaError:
+    return invalid(f"record {number} of the batch is malformed: {reason}")
 
 
 def _long(data: bytes, at: int) -> tuple[int, int]:
@@ -143,10 +219,7 @@ def _skip(data: bytes, at: int, least: int = -1) -> int:
     return at + max(length, 0)
 
 
-def _skip_headers(data: bytes, at: int, end: int) -> int:
-    count, at = read_varint(data, at)
-    if not 0 <= count <= end - at:
-        raise invalid(f"it counts {count} headers")
+def _skip_headers(data: bytes, at: int, count: int) -> int:
     for _ in range(count):
         length = data[at]
         at = _skip(data, at, 0) if length & 0x81 else at + 1 + (length >> 1)
@@ -191,7 +264,7 @@ def latest_timestamp(batch: Buffer, header: BatchHeader) -> int:
     try:
         body = memoryview(batch)[HEADER_BYTES : header.size]
         data = bytes(decompress(header.codec, body, SCANNED_BYTES_MAX))
-        latest += max(scan_records(data, header.records_count).deltas)
+        latest += scan_records(data, header.records_count).latest
     except KafkaError:
         if header.attributes & DELETE_HORIZON:
             return header.max_timestamp

@@ -355,8 +355,10 @@ class KafkaSession:
         have the same API, and checking the last one is enough.
         """
         (key,) = _KEY(data, at + SIZE_BYTES)
-        api = self._slots[-1].api
-        return api.overlaps and api.key == key
+        last = self._slots[-1]
+        if last.pending is not None and last.pending.holds_back:
+            return False
+        return last.api.overlaps and last.api.key == key
 
     def _yield(self) -> None:
         """Pause until a timer, because `call_soon` would run before other sockets are served."""
@@ -602,6 +604,13 @@ class KafkaSession:
         if slot.logged is not None and slot.pending is None:
             slot.logged.end()  # no response will follow
 
+    def _leave_unanswered(self, slot: Slot) -> None:
+        """Finish a pending request whose client expects no response."""
+        if slot.limits is not None:
+            self._throttle(slot, None)
+        if slot.logged is not None:
+            slot.logged.end()
+
     def _answer(
         self,
         api: ServedApi[Any],
@@ -711,7 +720,9 @@ class KafkaSession:
             self._on_fault(slot.api.key, body.error)
         if self.close_reason is not None or self._abandoned:
             return
-        slot.buffers = self._encode(slot, body)
+        if body is None:
+            self._leave_unanswered(slot)
+        slot.buffers = [] if body is None else self._encode(slot, body)
         if slot.buffers is None:
             return
         slots, progress = self._slots, False

@@ -101,7 +101,8 @@ def values_of(batch, header):
 
 
 def scanned(data, count):
-    return [sorted(field) for field in scan_records(data, count, keys=True, values=True)]
+    scan = scan_records(data, count, keys=True, values=True)
+    return scan.latest, scan.misnumbered, sorted(scan.key_starts), sorted(scan.value_starts)
 
 
 def checked(batch, header, config):

@@ -1,7 +1,8 @@
 """The APIs that write and read the records of partitions.
 
-- `produce` validates each batch and appends it. It uses `record_checks`, `schema_checks`,
-  `recompression`, `transactional_batches`, `refused_batches` and `unknown_producers`.
+- `produce` validates each batch and appends it. It uses `record_checks`, `deferred_batches`,
+  `schema_checks`, `recompression`, `transactional_batches`, `refused_batches` and
+  `unknown_producers`.
 - `fetch` resolves a request once (`fetch_plan`, `fetch_target`, `fetch_sessions`), and waits if
   there are too few records (`fetch_wait`).
 - `list_offsets` handles ListOffsets, OffsetForLeaderEpoch and DeleteRecords.

@@ -1,14 +1,15 @@
 """Handles Produce (0): validates and appends batches, and responds when `acks` is satisfied.
 
-The cost is per batch. Single records are decoded only where `record_checks` requires it, and a
-batch is recompressed only if the topic's `compression.type` differs from the producer's. The
+Records are checked in one pass (`record_checks`), and all other cost is per batch. A batch is
+recompressed only if the topic's `compression.type` differs from the producer's. The
 batches of one connection are appended in order, without waiting for the response to an earlier
 request, so a client may pipeline. The request's memory belongs to the connection, and nothing here
 keeps a view of it.
 
-A batch passes these stages, and is copied if it has to wait in the second or third:
+A batch passes these stages, and is copied if it has to wait in one of the first three:
 
-1. `accepted` checks its size, CRC and records, and recompresses it.
+1. `accepted` checks its size, CRC and records, and recompresses it. If that is too much work for
+   one step of the event loop, it waits with the rest of the request (`deferred_batches`).
 2. `schema_checks` looks up its schemas, if the topic validates them.
 3. `transactional_batches` has the transaction coordinator admit it, if it opens a transaction here.
 4. The replica appends it, unless it follows a refused batch (`refused_batches`), or may have
@@ -21,20 +22,23 @@ backoff.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
 from functools import partial
+from typing import Any
 
 from metadata.cluster.image import Topic
 from metadata.settings import TopicConfig
 from metadata.settings.delays import DELAY_PREFIX
 from metadata.settings.kinds import DELAY_TOPIC, OPENING, PartitionWriter
 from partitions.api.data.recompression import recompressed
-from partitions.api.data.record_checks import RecordChecks, RecordsRefused
+from partitions.api.data.record_checks import CheckLater, LargeBatch, RecordChecks, RecordsRefused
 from partitions.api.data.services import DataServices
 from partitions.api.data.transactional_batches import TransactionalBatches
 from partitions.api.data.unknown_producers import SAFE_RETRY_VERSION
 from partitions.api.framework.context import Answer, CloseConnection, RequestContext, guarded
-from partitions.api.framework.gather import Gather, write_due_us
+from partitions.api.framework.coroutines import run_part
+from partitions.api.framework.gather import TIMEOUT_MS_MAX, Gather, write_due_us
 from partitions.api.framework.leader_watch import LeaderWatch
 from partitions.api.framework.leadership import (
     asked_topic,
@@ -107,13 +111,30 @@ class _Unfinished:
             produce.fault(error)
 
 
-class _Produce(Gather[schema.ProduceResponse]):
+class _Deferred:
+    """A copy of a batch that is checked in a later step. Until then, its result is
+    REQUEST_TIMED_OUT."""
+
+    __slots__ = ("answer", "large", "records", "topic")
+
+    def __init__(
+        self, topic: Topic, records: memoryview | None, answer: _Part, large: LargeBatch | None
+    ) -> None:
+        answer.error_code, answer.error_message = _OPEN_CODE, "its records were not checked in time"
+        self.topic = topic
+        self.records = memoryview(bytearray(records or b""))
+        self.answer = answer
+        self.large = large
+
+
+class _Produce(Gather[schema.ProduceResponse | None]):
     """One Produce request, whose response is complete when every batch has an outcome."""
 
     __slots__ = (
         "_acks",
         "_checks",
         "_context",
+        "_deferred",
         "_endpoints",
         "_late_us",
         "_leaders",
@@ -140,7 +161,8 @@ class _Produce(Gather[schema.ProduceResponse]):
         self._acks = acks
         self._services = services
         self._context = context
-        self._checks = RecordChecks(services.settings.validates_records)
+        self._checks = RecordChecks(services.settings.validates_records, defers=True)
+        self._deferred: deque[_Deferred] | None = None
         self._endpoints: dict[int, schema.NodeEndpoint] = {}
         """The addresses of the leaders that the response names (KIP-951), by broker id."""
         self._moving: list[tuple[Topic, _Part]] = []
@@ -179,19 +201,74 @@ class _Produce(Gather[schema.ProduceResponse]):
                     raise KafkaError(fault.code, fault.message)
                 replica = self._services.leadership.leading_replica(topic, part.index)
                 assert topic is not None
-                self._append(topic, replica, part.records, acks, answer)
+                if self._deferred is None:
+                    self._append(topic, replica, part.records, acks, answer)
+                else:
+                    self._deferred.append(_Deferred(topic, part.records, answer, None))
+            except CheckLater as later:
+                assert topic is not None
+                self._deferred = deque([_Deferred(topic, part.records, answer, later.large)])
+                self.holds_back = True
             except KafkaError as error:
-                self._refuse(topic, answer, error.code, error.message)
-                _name_records(answer, error)
-                header = _readable(part.records)
-                if header is not None:
-                    self.note_refused(name, part.index, header, error.code)
-                    if topic is None:
-                        now_us = self._services.reactor.now_us()
-                        self._services.unknown_producers.note_missing_topic(header, now_us)
+                self._refuse_batch(topic, name, part.records, answer, error)
         return schema.TopicProduceResponse(
             name=wanted.name, topic_id=wanted.topic_id, partition_responses=answers
         )
+
+    def _refuse_batch(
+        self,
+        topic: Topic | None,
+        name: str,
+        records: memoryview | None,
+        answer: _Part,
+        error: KafkaError,
+    ) -> None:
+        self._refuse(topic, answer, error.code, error.message)
+        _name_records(answer, error)
+        header = _readable(records)
+        if header is not None:
+            self.note_refused(name, answer.index, header, error.code)
+            if topic is None:
+                now_us = self._services.reactor.now_us()
+                self._services.unknown_producers.note_missing_topic(header, now_us)
+
+    def has_deferred(self) -> bool:
+        return bool(self._deferred)
+
+    def append_deferred(self) -> LargeBatch | None:
+        """Append as many deferred batches as one step allows. Return the scan of the next one, if
+        that has to be made first."""
+        self._checks = RecordChecks(self._services.settings.validates_records, defers=True)
+        if self.transactional is not None:
+            self.transactional = self.transactional.anew()
+        try:
+            while self._deferred:
+                first = self._deferred[0]
+                if first.large is not None and not first.large.is_done:
+                    return first.large
+                try:
+                    self._append_first(first)
+                except CheckLater as later:
+                    first.large = later.large
+                    return later.large
+                if self._deferred:  # unless the connection was closed meanwhile
+                    self._deferred.popleft()
+        finally:
+            if self.transactional is not None:
+                self.transactional.ask()
+        self.holds_back = False
+        return None
+
+    def _append_first(self, first: _Deferred) -> None:
+        topic, answer = first.topic, first.answer
+        self._checks.scanned = first.large
+        try:
+            replica = self._services.leadership.leading_replica(topic, answer.index)
+            self._append(topic, replica, first.records, self._acks, answer)
+        except KafkaError as error:
+            self._refuse_batch(topic, topic.name, first.records, answer, error)
+        finally:
+            self._checks.scanned = None
 
     def _topic(self, wanted: schema.TopicProduceData) -> tuple[Topic | None, KafkaError | None]:
         """Return the requested topic, and an error if none of its partitions may be written to.
@@ -508,18 +585,35 @@ class _Produce(Gather[schema.ProduceResponse]):
 
     def cancel(self) -> None:
         self._leaders.stop()
+        self._deferred = None
         super().cancel()
 
-    def finish(self, body: schema.ProduceResponse) -> schema.ProduceResponse:
-        """Add the leaders' addresses last, as some become known while the response is pending."""
+    def finish(self, body: schema.ProduceResponse | None) -> schema.ProduceResponse | None:
+        """Add the leaders' addresses last, as some become known while the response is pending.
+
+        With acks=0 there is no `body`. Raise CloseConnection if a batch was refused then.
+        """
         self._leaders.stop()
+        while self._deferred:  # The request has timed out.
+            late = self._deferred.popleft()
+            error = KafkaError(ErrorCode(_OPEN_CODE), late.answer.error_message or "")
+            self._refuse_batch(late.topic, late.topic.name, late.records, late.answer, error)
+        if body is None:
+            self.close_if_refused()
+            return None
         body.node_endpoints = list(self._endpoints.values())
         return body
+
+    def close_if_refused(self) -> None:
+        """With acks=0 the client expects no response: only a closed connection makes it refresh its
+        metadata."""
+        if self.failed is not None:
+            raise CloseConnection(f"a batch sent with acks=0 was refused: {self.failed}")
 
 
 def handle(
     services: DataServices, context: RequestContext, request: schema.ProduceRequest
-) -> Answer[schema.ProduceResponse]:
+) -> Answer[Any]:
     """Append all batches, and respond when each has its outcome or at the timeout.
 
     With acks=0 there is no response.
@@ -540,11 +634,15 @@ def handle(
     finally:  # otherwise the producer's next batches would wait behind these for ever
         if produce.transactional is not None:
             produce.transactional.ask()
+    if produce.holds_back:
+        steps = services.deferred_batches.append_all(
+            services.reactor, produce.has_deferred, produce.append_deferred
+        )
+        run_part(context, produce, steps)
+        if acks == NONE:
+            return produce.start(None, services.timeouts, write_due_us(context, TIMEOUT_MS_MAX))
     if acks == NONE:
-        if produce.failed is not None:
-            # The client expects no response: only a closed connection makes it refresh its
-            # metadata.
-            raise CloseConnection(f"a batch sent with acks=0 was refused: {produce.failed}")
+        produce.close_if_refused()
         return None
     when_us = write_due_us(context, request.timeout)
     return produce.start(schema.ProduceResponse(responses=topics), services.timeouts, when_us)
@@ -592,8 +690,9 @@ def accepted(
     records, header = checks.check(sent, header, rules, now_ms)
     if records is not sent:
         header = _checked(replica, records)
+    data, checks.data = checks.data, None
     if replica.config.compression_type != "producer" and may_recompress():
-        anew = recompressed(records, header, replica.config)
+        anew = recompressed(records, header, replica.config, data)
         if anew is not None:
             records = memoryview(anew)
             header = _checked(replica, records)

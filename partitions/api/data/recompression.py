@@ -40,18 +40,26 @@ _PUT_LENGTH = struct.Struct(">i").pack_into
 _PUT_ATTRIBUTES = struct.Struct(">h").pack_into
 
 
-def recompressed(batch: Buffer, header: BatchHeader, config: TopicConfig) -> bytearray | None:
+def recompressed(
+    batch: Buffer, header: BatchHeader, config: TopicConfig, body: Buffer | None = None
+) -> bytearray | None:
     """Return the batch in the topic's codec, or None if it stays as it is. The caller must validate
-    the result like any batch. Raise CORRUPT_MESSAGE if it cannot be decompressed."""
+    the result like any batch. Raise CORRUPT_MESSAGE if it cannot be decompressed.
+
+    `body` has its decompressed records, if they are at hand.
+    """
     codec = _CODECS[config.compression_type]
     if codec == header.codec:
         return None
-    try:
-        body = decompress(header.codec, memoryview(batch)[HEADER_BYTES:], EXPANDED_BYTES_MAX)
-    except KafkaError as error:
-        if error.code is ErrorCode.MESSAGE_TOO_LARGE:
-            return None
-        raise
+    if body is None:
+        try:
+            body = decompress(header.codec, memoryview(batch)[HEADER_BYTES:], EXPANDED_BYTES_MAX)
+        except KafkaError as error:
+            if error.code is ErrorCode.MESSAGE_TOO_LARGE:
+                return None
+            raise
+    if len(body) > EXPANDED_BYTES_MAX:
+        return None
     anew = bytearray(memoryview(batch)[:HEADER_BYTES])
     anew += compress(codec, body, _level(codec, config))
     _PUT_LENGTH(anew, 8, len(anew) - LENGTH_PREFIX_BYTES)

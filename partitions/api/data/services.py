@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from partitions.api.data.deferred_batches import DeferredBatches
 from partitions.api.data.fetch_ends import SentEnds
 from partitions.api.data.fetch_sessions import FetchSessions
 from partitions.api.data.idle_delays import IdleDelays
@@ -41,3 +42,4 @@ class DataServices(BaseServices):
     unknown_producers: UnknownProducers = field(default_factory=UnknownProducers)
     idle_delays: IdleDelays = field(default_factory=IdleDelays)
     waiting_batches: WaitingBatches = field(default_factory=WaitingBatches)
+    deferred_batches: DeferredBatches = field(default_factory=DeferredBatches)

@@ -2,9 +2,9 @@
 
 A handler is a function `(services, context, request) ->
 Answer[R]`. The answer is a response `R`, an `EncodedBody`, a `Pending` of one of these, or None if
-the client expects no response (Produce with acks=0). A handler raises KafkaError to refuse the
-whole request, and CloseConnection to close the connection. Any callback that continues the request
-later must be wrapped in `guarded`.
+the client expects no response (Produce with acks=0), also as a `Pending`. A handler raises
+KafkaError to refuse the whole request, and CloseConnection to close the connection. Any callback
+that continues the request later must be wrapped in `guarded`.
 """
 
 from __future__ import annotations

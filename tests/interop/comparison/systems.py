@@ -47,8 +47,6 @@ KAFKA_ASSIGNMENTS = {
     for name, value in (("assignment.interval.ms", "0"), ("assignor.offload.enable", "false"))
 }
 """With these, a group's assignment depends on the requests alone, and not on their timing."""
-QUORATE_SETTINGS = {"log.record.validation": "records"}
-"""Kafka always checks the records."""
 WITH_THREE = {
     **dict.fromkeys(("offsets.topic.replication.factor", "default.replication.factor"), "3"),
     "transaction.state.log.replication.factor": "3",
@@ -79,7 +77,7 @@ def kafka(directory: Path, nodes: tuple[int, ...] = (1,)) -> Iterator[Address]:
 
 @contextmanager
 def quorate(directory: Path, nodes: tuple[int, ...] = (1,)) -> Iterator[Address]:
-    settings = SETTINGS | KAFKA_SETTINGS | QUORATE_SETTINGS | (WITH_THREE if nodes[1:] else {})
+    settings = SETTINGS | KAFKA_SETTINGS | (WITH_THREE if nodes[1:] else {})
     variables = {environment_name(name): value for name, value in settings.items()}
     with patch.dict(os.environ, variables), running(directory, nodes=len(nodes)) as cluster:
         first = cluster.brokers[1].kafka

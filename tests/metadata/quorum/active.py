@@ -28,6 +28,7 @@ class FakeGroup:
 
     def __init__(self) -> None:
         self.node = self
+        self.configuration = Configuration((ME,))
         self.proposed: list[bytes] = []
         self.reads = 0
         self.refuses = False

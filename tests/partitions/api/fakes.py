@@ -104,6 +104,10 @@ class ManualReactor:
     def offload(self, job: object, done: object, *, background: bool = False) -> None:
         raise AssertionError("handlers use no storage thread")
 
+    def offload_read(self, job: Callable[[], object], done: Callable[[None], None]) -> None:
+        job()
+        self.call_at(self._now, lambda: done(None))
+
     def settle(self) -> None:
         """The end of the pass."""
         while self._soon:

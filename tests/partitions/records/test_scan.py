@@ -9,9 +9,10 @@ import pytest
 from partitions.errors import KafkaError
 from partitions.records import Record
 from partitions.records.record import decode_record, encode_record
-from partitions.records.scan import scan_records
+from partitions.records.scan import RecordScan
 
 SIZES = (0, 1, 63, 64, 200, 8191, 8192, 20_000)
+TIMELY = range(-64, 64)
 
 
 def text(random):
@@ -40,10 +41,18 @@ def decoded(data, count):
     if at != len(data):
         return None
     return (
-        [record.timestamp for record in found],
+        max(record.timestamp for record in found),
+        [(n, record.timestamp) for n, record in enumerate(found) if record.timestamp not in TIMELY],
         [number for number, record in enumerate(found) if record.key is None],
-        [number for number, record in enumerate(found) if record.offset != number],
+        next((number for number, record in enumerate(found) if record.offset != number), -1),
     )
+
+
+def scanned(data, count, step):
+    scan = RecordScan(data, count, needs_keys=True, deltas=TIMELY)
+    while not scan.is_done:
+        assert 0 < scan.advance(step) <= step
+    return scan.latest, scan.untimely, scan.keyless, scan.misnumbered
 
 
 @pytest.mark.parametrize("seed", range(4))
@@ -56,7 +65,7 @@ def test_a_scan_finds_what_decoding_finds_also_in_damaged_records(seed):
             data[at : at + 1] = random.randbytes(random.randrange(3))
         expected = decoded(bytes(data), count)
         try:
-            found = scan_records(bytes(data), count)[:3]
+            found = scanned(bytes(data), count, random.choice((1, 2, 100)))
         except KafkaError:
             found = None
         assert expected in (found, "unknown")

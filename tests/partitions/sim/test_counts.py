@@ -32,7 +32,8 @@ def test_a_batch_takes_no_more_work_than_it_did(name: str) -> None:
         assert measured / 2 < counts[figure] <= MARGIN * measured, (figure, counts[figure])
     size = LOADS[name].records * LOADS[name].record_bytes
     if size > COPY_BYTES_MIN:
-        assert round(counts["copied_bytes"] / size) == REPLICAS  # out of the receive buffers
+        # Each replica copies it out of a receive buffer, and the leader once more to check it.
+        assert round(counts["copied_bytes"] / size) == REPLICAS + 1
 
 
 @pytest.mark.live

@@ -20,7 +20,6 @@ from partitions.records import (
 )
 from partitions.records.header import APPEND_TIME
 from partitions.records.record import encode_record
-from partitions.records.scan import SCANNED_BYTES_MAX
 from raftlog.testing.reactor import EPOCH_MS
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
@@ -58,42 +57,6 @@ def test_a_count_that_lies_is_refused() -> None:
     assert answer(data, "compact")[0] == ErrorCode.INVALID_RECORD
 
 
-def test_a_batch_that_expands_to_too_much_costs_one_error() -> None:
-    for size, code in ((-100, 0), (0, ErrorCode.MESSAGE_TOO_LARGE)):
-        record = Record(key=b"k", value=bytes(SCANNED_BYTES_MAX + size))
-        data = build_batch([record], base_timestamp=5, codec=Codec.ZSTD)
-        assert answer(data, "compact")[0] == code
-
-
-def bomb(records: int) -> bytes:
-    """Some hundred bytes with this many records."""
-    return bytes(build_batch([Record(key=b"k")] * records, base_timestamp=5, codec=Codec.ZSTD))
-
-
-def test_a_request_is_decoded_up_to_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each batch would delay the event loop by a second, and a request has space for thousands."""
-    monkeypatch.setattr(record_checks, "RECORDS_MAX", 1000)
-    assert answer(bomb(1001), "compact")[0] == ErrorCode.MESSAGE_TOO_LARGE
-    assert answer(bomb(1001), "delete")[0] == 0
-    services = FakeServices()
-    services.add_topic("t")[0].config = topic_config({"cleanup.policy": "compact"}, BrokerLayers())
-    request = produce(*[("t", 0, bomb(400)) for _ in range(4)], acks=1)
-    body = Client(services).ask(0, 9, request)
-    codes = [part.error_code for topic in body.responses for part in topic.partition_responses]
-    assert codes == [0, 0, ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.NOT_ENOUGH_REPLICAS]
-
-
-def test_large_values_count_too(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(record_checks, "RECORDS_MAX", 1000)
-    services = FakeServices()
-    services.add_topic("t")[0].config = topic_config({"cleanup.policy": "compact"}, BrokerLayers())
-    record = Record(key=b"k", value=bytes(100_000))
-    data = bytes(build_batch([record], base_timestamp=5, codec=Codec.ZSTD))
-    body = Client(services).ask(0, 9, produce(("t", 0, data), ("t", 0, data), acks=1))
-    codes = [part.error_code for topic in body.responses for part in topic.partition_responses]
-    assert codes == [0, ErrorCode.NOT_ENOUGH_REPLICAS]
-
-
 def timed(times, codec=Codec.NONE, *, keyless=(), offsets=None, **fields):
     """A batch with a record for each timestamp, and these fields in its header."""
     data = bytearray()
@@ -105,10 +68,11 @@ def timed(times, codec=Codec.NONE, *, keyless=(), offsets=None, **fields):
     return bytes(encode_batch(header._replace(**fields), data))
 
 
-def send(*batches, validation="header", **settings):
+def send(*batches, validation=None, **settings):
     """(the partitions of the response, the stored batches)."""
     services = FakeServices()
-    services.settings.validates_records = validation == "records"
+    if validation is not None:
+        services.settings.validates_records = validation == "records"
     replica = services.add_topic("t")[0]
     own = {name.replace("_", "."): str(value) for name, value in settings.items()}
     replica.config = topic_config(own, BrokerLayers())
@@ -141,16 +105,8 @@ def test_records_without_a_time_or_before_1970_have_no_max_timestamp(times):
 @pytest.mark.parametrize("claimed", [NOW - 9, NOW + 5])
 def test_a_plausible_max_timestamp_is_corrected_only_with_validation_of_records(claimed):
     data = timed([NOW - 9, NOW], max_timestamp=claimed)
-    assert parse_header(send(data)[1][0]).max_timestamp == claimed
+    assert parse_header(send(data, validation="header")[1][0]).max_timestamp == claimed
     assert parse_header(send(data, validation="records")[1][0]).max_timestamp == NOW
-
-
-def test_an_unset_max_timestamp_counts_as_now_when_the_request_is_too_large(monkeypatch):
-    """Sarama gives up after three retries, so it must not be told to send the batch again."""
-    monkeypatch.setattr(record_checks, "RECORDS_MAX", 3)
-    data = timed([NOW - 9, NOW - 8], max_timestamp=-1)
-    _, stored = send(data, data)
-    assert [parse_header(each).max_timestamp for each in stored] == [NOW - 8, NOW]
 
 
 def test_a_client_cannot_claim_the_time_of_the_broker():
@@ -192,7 +148,7 @@ def test_a_response_names_a_limited_number_of_records(monkeypatch):
 
 def test_an_old_record_behind_the_first_is_found_only_with_validation_of_records():
     data, limit = timed([NOW, NOW - 5000, NOW]), {"message_timestamp_before_max_ms": 1000}
-    assert refusal(send(data, **limit)[0][0]) == (0, [])
+    assert refusal(send(data, validation="header", **limit)[0][0]) == (0, [])
     (part,), _ = send(data, validation="records", **limit)
     assert refusal(part) == (ErrorCode.INVALID_TIMESTAMP, [1])
 
@@ -200,10 +156,16 @@ def test_an_old_record_behind_the_first_is_found_only_with_validation_of_records
 @pytest.mark.parametrize("codec", Codec)
 def test_broken_records_are_refused_with_validation_of_records(codec):
     data = bytes(encode_batch(parse_header(timed([NOW], codec)), b"\x7f" * 20))
-    assert send(data)[0][0].error_code == 0
-    (part,), stored = send(data, validation="records")
+    assert send(data, validation="header")[0][0].error_code == 0
+    (part,), stored = send(data)
     assert (part.error_code, stored) == (ErrorCode.INVALID_RECORD, [])
     assert "record 0 of the batch is malformed" in part.error_message
+
+
+def test_mutant_that_trusts_the_header(monkeypatch):
+    monkeypatch.setattr(record_checks.RecordChecks, "check", lambda self, *batch: batch[:2])
+    with pytest.raises(AssertionError):
+        test_broken_records_are_refused_with_validation_of_records(Codec.NONE)
 
 
 def test_linked_lz4_blocks_are_refused_with_validation_of_records():

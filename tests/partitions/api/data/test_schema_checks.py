@@ -56,9 +56,7 @@ class Checked:
 
 
 def test_a_topic_without_the_setting_calls_nothing_for_it() -> None:
-    assert not [
-        each for each in Checked("false").called(1) if "schema_checks" in each or "scan" in each
-    ]
+    assert not [each for each in Checked("false").called(1) if "schema_checks" in each]
 
 
 def test_known_schemas_cost_calls_for_each_batch_and_none_for_each_record() -> None:
