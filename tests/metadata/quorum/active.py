@@ -28,7 +28,6 @@ class FakeGroup:
 
     def __init__(self) -> None:
         self.node = self
-        self.configuration = Configuration((ME,))
         self.proposed: list[bytes] = []
         self.reads = 0
         self.refuses = False
@@ -72,7 +71,8 @@ class Rig:
         self.rpc = Rpc(process, ME, lambda node, body: self._carry(self.client, ME, body))
         self.client = Rpc(process, OTHER, lambda node, body: self._carry(self.rpc, OTHER, body))
         wanted = ControllerSettings("cluster", lambda image: TopicDefaults(1, 1), 9_000_000)
-        self.controller = Controller(process, self.rpc, self.app, wanted)  # type: ignore[arg-type]
+        # It hears no broker, and so waits for none to register.
+        self.controller = Controller(process, self.rpc, self.app, wanted, lambda replica: False)  # type: ignore[arg-type]
         self.app.lead(SoftState(Role.LEADER, 1, ME, True))
         self.settle(Outcome.DONE)
         self.app.group.proposed.clear()  # the cluster's creation
