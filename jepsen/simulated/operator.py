@@ -107,6 +107,7 @@ LOSSY_CHOICES: Final[Mapping[str, Sequence[str]]] = {
     "remote.storage.enable": ("true", "false"),
     "retention.ms": ("500",),
     "retention.bytes": ("1",),
+    "retention.basis": ("arrival", "timestamp"),
     "cleanup.policy": ("compact", "compact,delete"),
     "min.cleanable.dirty.ratio": ("0",),
 }
