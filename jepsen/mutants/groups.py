@@ -10,6 +10,8 @@ from partitions.coordinators.groups.classic import rebalance
 from partitions.coordinators.groups.classic.group import ClassicGroup
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
 from partitions.coordinators.groups.coordinator import GroupCoordinator
+from partitions.coordinators.groups.first_sizes import FirstSizes
+from partitions.coordinators.groups.idle_offsets import IdleOffsets
 from partitions.coordinators.runtime.appending import Appender
 from partitions.coordinators.runtime.loading import Loader
 from partitions.errors import ErrorCode
@@ -80,3 +82,30 @@ def use_up_the_group_epoch(patch: Patch) -> None:
     """Plant a bug: a group's epoch or generation never starts again, so it outgrows its 32 bits."""
     for module in assigned_group, rebalance:
         patch.setattr(module, "must_restart", lambda epoch, is_empty: False)
+
+
+@mutant()
+def start_added_partitions_at_their_end(patch: Patch) -> None:
+    """Plant a bug: a consumer group gets no offset in a partition that was added to its topic, so
+    it skips what was written before its members noticed the partition."""
+    patch.setattr(GroupCoordinator, "first_size", lambda self, group_id, topic: None)
+
+
+@mutant()
+def take_every_partition_for_added(patch: Patch) -> None:
+    """Plant a bug: a consumer group is sent to the start of every partition in which it has not
+    committed, although it began at the end there."""
+    of = FirstSizes.of
+    patch.setattr(FirstSizes, "of", lambda self, group_id, name: of(self, group_id, name) and 0)
+
+
+@mutant()
+def expire_idle_offsets(patch: Patch) -> None:
+    """Plant a bug: idle offsets are deleted although there is space for them."""
+    patch.setattr(IdleOffsets, "to_free", lambda self, groups, size_bytes: iter(list(self.groups)))
+
+
+@mutant()
+def keep_idle_offsets_for_ever(patch: Patch) -> None:
+    """Plant a bug: idle offsets are never deleted, so a coordinator grows without a limit."""
+    patch.setattr(IdleOffsets, "to_free", lambda self, groups, size_bytes: iter(()))

@@ -10,7 +10,7 @@ from metadata.cluster.decisions.configs import GROUPS_MAX
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.records import ConfigResource, ConfigResourceType
-from metadata.settings import BrokerLayers, group_value
+from metadata.settings import BrokerLayers, broker_value, group_value
 from partitions.coordinators.groups.settings import (
     ClassicGroupSettings,
     ConsumerGroupSettings,
@@ -128,6 +128,7 @@ def coordinator_settings(
         return OwnSettings(live, image, make).of
 
     policy = live.text("group.consumer.migration.policy")
+    retention_minutes = broker_value("offsets.retention.minutes", live.layers())
     return CoordinatorSettings(
         ClassicGroupSettings(
             min_session_timeout_ms=live.integer("group.min.session.timeout.ms"),
@@ -135,7 +136,7 @@ def coordinator_settings(
             initial_rebalance_delay_ms=live.integer("group.initial.rebalance.delay.ms"),
             max_size=live.integer("group.max.size"),
         ),
-        live.integer("offsets.retention.minutes") * 60_000,
+        retention_minutes * 60_000 if isinstance(retention_minutes, int) else None,
         ConsumerGroupSettings(
             session_timeout_ms=live.integer("group.consumer.session.timeout.ms"),
             heartbeat_interval_ms=live.integer("group.consumer.heartbeat.interval.ms"),
@@ -164,4 +165,5 @@ def coordinator_settings(
             assignment_interval_ms=partial(_assignment_interval_ms, live, image, "streams"),
             own_sharing=OwnSettings(live, image, _sharing).of,
         ),
+        reads_added_partitions=live.switch("group.added.partitions.from.start"),
     )

@@ -29,6 +29,8 @@ OF_ONE_COORDINATOR = (
     "partitions.coordinators.groups.coordinator",
     "partitions.coordinators.groups.epoch_times",
     "partitions.coordinators.groups.epochs",
+    "partitions.coordinators.groups.first_sizes",
+    "partitions.coordinators.groups.idle_offsets",
     "partitions.coordinators.groups.kinds",
     "partitions.coordinators.groups.offset_deletion",
     "partitions.coordinators.groups.offsets",

@@ -360,6 +360,9 @@ class _ForGroups(_Base):
     is_metadata_behind: Callable[[], bool]
     admission: TransactionAdmission
     share_groups: ShareLeader
+    partitions: Partitions
+    leadership: PartitionLeadership
+    rpc: Rpc
     quotas: ClientQuotas
 
 
@@ -486,13 +489,13 @@ class BrokerServices:
             admission=coordinators.admission,
             share_groups=self.share_leader,
             quotas=quotas,
+            partitions=partitions,
+            leadership=leadership,
+            rpc=rpc,
         )
         self.for_groups = GroupServices(**for_groups)
         self.for_shares = ShareServices(
             **for_groups,
-            partitions=partitions,
-            leadership=leadership,
-            rpc=rpc,
             readers=partitions.readers,
             response_budget=responses,
             poll_budget=polls,

@@ -125,7 +125,7 @@ GROUPS.gauges(
     "High watermark minus committed offset, as in Kafka: offsets without a record count, too. The "
     "partition's leader is queried at each scrape; while no replica answers, the last answer is "
     "used. If the group subscribes to a partition but has not committed there, all its records "
-    "count.",
+    "count. Offsets that have been idle for 7 days have no series.",
     _by_position(lambda position: position.lag),
 )
 GROUPS.gauges(

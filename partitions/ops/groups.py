@@ -114,22 +114,26 @@ def find_partitions(
 def _offsets_of(
     image: MetadataImage, coordinator: GroupCoordinator, group_id: str
 ) -> dict[tuple[str, int], int | None]:
-    """Map each partition that counts for a group's lag to its committed offset, or to None."""
-    committed = coordinator.offsets(group_id)
+    """Map each partition that counts for a group's lag to its committed offset, or to None.
+
+    Idle offsets do not count, so that alerts fall silent for a group or a topic that was abandoned.
+    """
+    group, idle = coordinator.groups.get(group_id), coordinator.idle_offsets(group_id)
+    read = (group.machine.topics or ()) if group is not None and group.has_offsets else ()
     found: dict[tuple[str, int], int | None] = {
         partition: each.offset
-        for partition, each in committed.items()
+        for partition, each in coordinator.offsets(group_id).items()
         if each.offset >= 0 and not coordinator.is_of_deleted_topic(partition[0], each)
+        if idle.get(partition) is not each or partition[0] in read
     }
 
     def partition_count(name: str) -> int:
         topic = image.topic(name)
         return 0 if topic is None else len(topic.partitions)
 
-    group = coordinator.groups.get(group_id)
     if group is None or not group.has_offsets:
         return found
-    read, is_simple = group.machine.topics or (), not group.protocol_type
+    is_simple = not group.protocol_type
     return found | dict.fromkeys(uncommitted(found, read, partition_count, is_simple=is_simple))
 
 

@@ -10,6 +10,7 @@ from metadata.settings.definition import (
     OneOfWords,
     Values,
     Whole,
+    boolean,
     int32,
     int64,
     string,
@@ -42,10 +43,21 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "offsets.retention.minutes",
-        int32(10_080, low=1),
+        int32(None, low=1),
         "How many minutes committed offsets are kept after the last member has left the group. "
         "The time counts from the commit instead if the group never had members, or if its "
-        "members no longer subscribe to the topic.",
+        "members no longer subscribe to the topic. Not set: they stay for 7 days, and then until "
+        "their coordinator needs the space.",
+        kafka_note="10080 in Kafka.",
+        kafka_default="10080",
+    ),
+    ConfigDef(
+        "group.added.partitions.from.start",
+        boolean(default=True),
+        "Whether a consumer group reads a partition from its start if that was added after the "
+        "group began to read the topic. Otherwise the consumer's `auto.offset.reset` applies.",
+        kafka=False,
+        kafka_default="false",
     ),
     ConfigDef(
         "offsets.retention.check.interval.ms",

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import NamedTuple, TypeVar
 
+from partitions.api.consumer_groups.added_partitions import TopicIdPartition, log_starts
 from partitions.api.consumer_groups.membership import find_coordinator
 from partitions.api.consumer_groups.offset_checks import has_partition, meant, topic_fault
 from partitions.api.consumer_groups.offset_commit import TIMEOUT_US, TOPIC_ID_VERSION, when_written
@@ -89,15 +90,18 @@ class _GroupFetch(NamedTuple):
     async def _answer(
         self, coordinator: GroupCoordinator, gather: Gather[fetching.OffsetFetchResponse]
     ) -> None:
-        """Read the committed offsets, after three waits:
+        """Read the committed offsets, after four waits:
 
         1. A majority of replicas confirms that this broker is still the group's coordinator.
         2. The broker's metadata catches up. The client may have heard from another broker that a
            topic was deleted and created again.
         3. For each partition whose log was truncated (by a forced recovery or a restore) after its
            offset was committed, its leader says where, so that the offset can be corrected.
+        4. The leaders of added partitions in which the group has not committed say where their logs
+           start.
         """
         error = await Call[ErrorCode](coordinator.confirm)
+        starts: dict[TopicIdPartition, int] = {}
         if not error and not gather.done:
             is_known = await Call[bool](partial(self._catch_up, coordinator))
             await self.slices.wait(len(coordinator.offsets(self.asked.group_id)))
@@ -106,17 +110,22 @@ class _GroupFetch(NamedTuple):
                 positions = list(self._positions(coordinator))
                 learn = partial(self.services.groups.rewinds.learn, positions)
                 is_known = await Call[bool](partial(learn, own_epoch=coordinator.epoch))
+            if is_known and not gather.done:
+                starts = await log_starts(self.services, set(self._added(coordinator).values()))
             error = self._readiness(coordinator, is_known=is_known)
         if gather.done:
             return
         if error := error or self._fault(coordinator):
             _fail(self.context, self.asked, self.result, error)
         else:
-            self._fill(coordinator)
+            coordinator.guard.run(coordinator.begins_to_read, self.asked.group_id, self._names())
+            self._fill(coordinator, starts)
 
     def _catch_up(self, coordinator: GroupCoordinator, done: Callable[[bool], None]) -> None:
         """Wait for up-to-date metadata, and call `done` with False if it is known to be behind."""
-        if not coordinator.offsets(self.asked.group_id):
+        group_id = self.asked.group_id
+        has_read = any(coordinator.first_size(group_id, name) for name in self._names())
+        if not (has_read or coordinator.offsets(group_id)):
             done(True)
             return
         services, waiting = self.services, [done]
@@ -192,6 +201,26 @@ class _GroupFetch(NamedTuple):
             if partition in offsets:
                 yield partition, offsets[partition]
 
+    def _names(self) -> list[str]:
+        """Return the name of each topic in the request."""
+        return [meant(self.services, x.name, self._id_of(x))[0] for x in self.asked.topics or ()]
+
+    def _added(self, coordinator: GroupCoordinator) -> dict[TopicPartition, TopicIdPartition]:
+        """Return those of the named partitions that were added after the group began to read their
+        topic, and in which it has not committed."""
+        found, offsets = {}, coordinator.offsets(self.asked.group_id)
+        for name, asked in zip(self._names(), self.asked.topics or (), strict=True):
+            topic = self.services.image().topic(name)
+            first = coordinator.first_size(self.asked.group_id, name)
+            if topic is None or first is None:
+                continue
+            for index in asked.partition_indexes:
+                if first <= index < len(topic.partitions):
+                    stored = offsets.get((name, index), _NOTHING)
+                    if stored.offset < 0 or coordinator.is_of_deleted_topic(name, stored):
+                        found[name, index] = topic.topic_id, index
+        return found
+
     def _id_of(self, topic: _AskedTopic) -> bytes | None:
         by_id = self.context.api_version >= TOPIC_ID_VERSION
         if by_id and isinstance(topic, fetching.OffsetFetchRequestTopics):
@@ -212,11 +241,14 @@ class _GroupFetch(NamedTuple):
         offset = rewinds.corrected(group, epoch, stored.offset)
         return stored._replace(offset=offset, leader_epoch=-1) if rewinds.knows(group) else stored
 
-    def _fill(self, coordinator: GroupCoordinator) -> None:
+    def _fill(self, coordinator: GroupCoordinator, starts: dict[TopicIdPartition, int]) -> None:
         """Write the consumer group's committed offsets into its part of the OffsetFetch response:
-        those of the requested partitions, or all of them if the request names no topics."""
+        those of the requested partitions, or all of them if the request names no topics.
+
+        In an added partition without a commit, the offset is the log start from `starts`.
+        """
         group_id, result = self.asked.group_id, self.result
-        offsets = self._current(coordinator)
+        offsets, added = self._current(coordinator), self._added(coordinator)
 
         def parts(make: type[P], topic: _Topic) -> list[P]:
             found = []
@@ -229,6 +261,8 @@ class _GroupFetch(NamedTuple):
                     if partition in offsets
                     else _NOTHING
                 )
+                if partition in added:
+                    offset = _NOTHING._replace(offset=starts.get(added[partition], 0))
                 found.append(_part(make, index, error, offset))
             return found
 

@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from metadata.rpc import Rpc
 from partitions.api.consumer_groups.connections import MemberConnections
+from partitions.api.framework.leadership import PartitionLeadership
 from partitions.api.framework.response_queue import ResponseQueue
-from partitions.api.framework.services import BaseServices
+from partitions.api.framework.services import BaseServices, Partitions
 from partitions.coordinators.groups.coordinators import GroupCoordinators
 from partitions.coordinators.groups.share.leader import ShareLeader
 from partitions.coordinators.runtime.coordinators import CatchUp
@@ -27,5 +29,8 @@ class GroupServices(BaseServices):
     admission: TransactionAdmission
     share_groups: ShareLeader
     quotas: ClientQuotas
+    partitions: Partitions
+    leadership: PartitionLeadership
+    rpc: Rpc
     listings: ResponseQueue = field(default_factory=ResponseQueue)
     connections: MemberConnections = field(default_factory=MemberConnections)

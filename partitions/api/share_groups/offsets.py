@@ -9,11 +9,12 @@ for their high watermarks.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Generic
 
 from metadata.cluster.image import Topic
+from partitions.api.consumer_groups.added_partitions import by_leader, log_starts
 from partitions.api.consumer_groups.membership import VisibleTopics, find_coordinator
 from partitions.api.consumer_groups.offset_checks import topic_fault
 from partitions.api.framework.context import Answer, R, RequestContext, guarded
@@ -29,7 +30,7 @@ from partitions.coordinators.groups.share.state_coordinators import ShareProgres
 from partitions.coordinators.groups.share.state_records import NO_EPOCH, NO_OFFSET, ShareKey
 from partitions.coordinators.runtime.state import Done
 from partitions.errors import ErrorCode, KafkaError
-from partitions.replicas.watermark_calls import LOG_STARTS, UNKNOWN, ask_watermarks
+from partitions.replicas.watermark_calls import UNKNOWN, ask_watermarks
 from partitions.security import Operation, group_resource, topic_resource
 from partitions.wire import alter_share_group_offsets as altering
 from partitions.wire import delete_share_group_offsets as deleting
@@ -111,7 +112,8 @@ async def _describe_group(
     ]
     if not await Call[bool](partial(rewinds.learn, positions)):
         error = error or ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-    ends = await Call[Ends](partial(ask_watermarks, services.rpc, _by_leader(services, states)))
+    leaders = by_leader(services, [key[1:] for key in states])
+    ends = await Call[Ends](partial(ask_watermarks, services.rpc, leaders))
     group.error_code = error.value
     if error is ErrorCode.NONE:
         describe_topics = _all_topics if wanted.topics is None else _named_topics
@@ -125,30 +127,16 @@ async def _unread_added_partitions(
 
     Their records count as lag, and a backup or a mirror must carry these offsets to its target.
     """
-    topics, unread = services.image().topics, dict[ShareKey, int]()
+    topics, unread = services.image().topics, list[ShareKey]()
     for topic_id, first_size in first_sizes.items():
         if topic_id not in topics:
             continue
-        for number, partition in enumerate(topics[topic_id].partitions[first_size:], first_size):
+        for number in range(first_size, len(topics[topic_id].partitions)):
             key = ShareKey(group_id, topic_id, number)
             if key not in states or states[key].start == NO_OFFSET:
-                unread[key] = partition.group
-    ask = partial(ask_watermarks, services.rpc, _by_leader(services, unread), operation=LOG_STARTS)
-    starts = await Call[dict[int, int]](ask)
-    return {key: ShareProgress(starts.get(group, 0), 0, NO_EPOCH) for key, group in unread.items()}
-
-
-def _by_leader(services: ShareServices, keys: Iterable[ShareKey]) -> dict[int, list[int]]:
-    """Map each leader's broker id to the Raft group ids of the partitions in `keys` that it
-    leads. Leaders that are not connected to this broker are left out."""
-    image, by_node = services.image(), dict[int, list[int]]()
-    for key in keys:
-        topic = image.topics.get(key.topic_id)
-        leader = services.leadership.current_leader(topic, key.partition)
-        broker = None if leader is None else image.brokers.get(leader.node)
-        if topic and broker and services.partitions.is_connected(broker.replica):
-            by_node.setdefault(broker.node, []).append(topic.partitions[key.partition].group)
-    return by_node
+                unread.append(key)
+    starts = await log_starts(services, [key[1:] for key in unread])
+    return {key: ShareProgress(starts[key[1:]], 0, NO_EPOCH) for key in unread}
 
 
 def _all_topics(

@@ -5,12 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from metadata.rpc import Rpc
 from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.byte_budget import ByteBudget
 from partitions.api.framework.coordinator_topic import CoordinatorTopic
-from partitions.api.framework.leadership import PartitionLeadership
-from partitions.api.framework.services import Partitions
 from partitions.api.share_groups.sessions import ShareSessions
 from partitions.coordinators.groups.share.state_records import ShareKey
 from partitions.storage.readers.pool import ReadPool
@@ -20,9 +17,6 @@ from partitions.storage.readers.pool import ReadPool
 class ShareServices(GroupServices):
     """Adds what share groups need to read from the partitions that this broker leads."""
 
-    partitions: Partitions
-    leadership: PartitionLeadership
-    rpc: Rpc
     readers: ReadPool
     response_budget: ByteBudget
     poll_budget: ByteBudget

@@ -16,6 +16,8 @@ The modules serve all kinds:
 - `records` encodes the records of `__consumer_offsets`, and `offsets` keeps the committed ones.
 - `offset_deletion` deletes committed offsets, and `rewinds` corrects them after a forced recovery
   or a restore. Share groups commit no offsets.
+- `first_sizes` tells added partitions from others, and `idle_offsets` chooses the offsets that go
+  when space is needed.
 - `epochs` decides when a group's epoch starts again.
 - `rebalances` logs why groups rebalance, and `settings` has the broker's settings for groups.
 """

@@ -8,16 +8,20 @@ group, which is created on demand.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from functools import partial
 from itertools import chain
 
 import structlog
 
+from metadata.cluster.image import Topic
 from partitions.coordinators.groups import offset_deletion, records
 from partitions.coordinators.groups.assigned.group import A, R
 from partitions.coordinators.groups.assigned.requests import JOINS, Topics
 from partitions.coordinators.groups.classic.messages import JoinAnswer, JoinRequest, Requester
 from partitions.coordinators.groups.consumer.classic_members import TopicName
 from partitions.coordinators.groups.epoch_times import EpochTimes
+from partitions.coordinators.groups.first_sizes import FirstSizes
+from partitions.coordinators.groups.idle_offsets import IDLE_MS, IdleOffsets
 from partitions.coordinators.groups.kinds import (
     Assigned,
     Classic,
@@ -28,6 +32,7 @@ from partitions.coordinators.groups.kinds import (
 )
 from partitions.coordinators.groups.member_memory import MemberMemory
 from partitions.coordinators.groups.offsets import (
+    EXPIRED_MAX,
     CommittedGroup,
     CommittedGroups,
     OffsetCommitter,
@@ -60,8 +65,8 @@ from raftlog.time_slices import slices
 log = structlog.get_logger()
 
 GROUPS_MAX = 20_000
-"""One partition of `__consumer_offsets` holds about this many groups at most. Further ones are
-refused."""
+"""One partition of `__consumer_offsets` holds about this many groups at most, not counting idle
+ones. Further ones are refused."""
 PAUSED_US = 500_000
 """If a timer fires this much too late, the broker process is assumed to have been paused. The
 broker then reads the requests that arrived meanwhile before it expires sessions, so that timely
@@ -76,6 +81,9 @@ LARGE_BYTES = 64 * 1024
 LIVE_BYTES_MAX = 64 * 1024 * 1024
 """When the current records (the latest value of each key) in one partition of `__consumer_offsets`
 exceed this size, commits that would add new offsets are refused."""
+FULL = 0.9
+"""Idle offsets are deleted when a partition of `__consumer_offsets` has this fraction of
+GROUPS_MAX, or of the bytes above which it refuses large groups (see `may_write`)."""
 _NO_TOPICS = frozenset[str]()
 
 
@@ -94,6 +102,7 @@ class GroupCoordinator(PartitionCoordinator):
         later: Callable[[Callable[[], None]], None],
         name_of: TopicName,
         id_of: Callable[[str], bytes | None],
+        topic: Callable[[str], Topic | None],
         is_being_filled: Callable[[str], bool],
     ) -> None:
         self._committed = CommittedGroups()
@@ -130,6 +139,10 @@ class GroupCoordinator(PartitionCoordinator):
         self._has_more_to_forget = False
         """Whether a further search for such offsets is due."""
         self._epoch_times = EpochTimes()
+        self._first_sizes = FirstSizes(self._committed, self._appender, topic)
+        self._idle = IdleOffsets()
+        self._found_idle = IdleOffsets()
+        """The result of the search that is under way, or else `_idle`."""
 
     # --- life cycle
 
@@ -216,6 +229,8 @@ class GroupCoordinator(PartitionCoordinator):
         has_members = machine.size > 0
         if group.had_members and not has_members and group_id in self._committed.groups:
             self._committed.groups[group_id].left_ms = self._reactor.wall_ms()
+        if has_members and not group.had_members:
+            self._in_use_again(group_id)
         group.had_members = has_members
         is_gone = group.gone
         self._memory.count(self, group, 0 if is_gone else machine.held_bytes)
@@ -261,7 +276,7 @@ class GroupCoordinator(PartitionCoordinator):
 
     def _has_too_many_groups(self) -> bool:
         known = len(self._unrecorded) + len(self._committed.groups) + len(self._emptied)
-        if known < GROUPS_MAX:
+        if known - self._idle.whole_groups < GROUPS_MAX:
             return False
         self._log_full(f"it has {GROUPS_MAX} groups, and refuses new ones")
         return True
@@ -384,6 +399,9 @@ class GroupCoordinator(PartitionCoordinator):
             if is_new or not offsets.keys() <= self.offsets(group_id).keys():
                 return ErrorCode.POLICY_VIOLATION
         if error is ErrorCode.NONE:
+            self._remember_sizes(group_id, {topic: None for topic, _ in offsets})
+            if not is_member:
+                self._in_use_again(group_id)
             self._submit(offset_changes(group_id, offsets), done, producer)
         return error
 
@@ -400,7 +418,8 @@ class GroupCoordinator(PartitionCoordinator):
         return self._replica.last_batch_of(producer.id)
 
     def _live_bytes(self) -> int:
-        return self._committed.live_bytes + self._open.size_bytes
+        """Return the size of the records that count against LIVE_BYTES_MAX."""
+        return self._committed.live_bytes + self._open.size_bytes - self._idle.size_bytes
 
     @only_reads
     def is_unstable(self, group_id: str, partition: TopicPartition) -> bool:
@@ -451,6 +470,9 @@ class GroupCoordinator(PartitionCoordinator):
         def settled(error: ErrorCode) -> None:
             if error is ErrorCode.NONE and group_id not in self._committed.groups:
                 self._emptied[group_id] = None
+            if error is ErrorCode.NONE:
+                self._idle.discard(group_id)
+                self._check_sizes(group_id)
             done(error)
 
         keys = [OffsetKey(group_id, *partition) for partition in partitions]
@@ -469,6 +491,40 @@ class GroupCoordinator(PartitionCoordinator):
         )
         deletion.start(keys, done, late=late, more=more)
 
+    # --- added partitions
+
+    @only_reads
+    def first_size(self, group_id: str, topic: str) -> int | None:
+        """Return the number of the first partition that was added after a consumer group began to
+        read the topic. Return None if the group is not to read such partitions from their start."""
+        is_wanted = self.settings().reads_added_partitions
+        return self._first_sizes.of(group_id, topic) if is_wanted else None
+
+    def begins_to_read(self, group_id: str, topics: Iterable[str]) -> None:
+        """Note that a group's offsets in these topics were asked for, perhaps by a member."""
+        group = self.groups.get(group_id)
+        if group is not None and group.has_offsets and group.machine.size:
+            if new := {each for each in topics if self._first_sizes.of(group_id, each) is None}:
+                self._remember_sizes(group_id, sorted(new.intersection(group.machine.topics or ())))
+
+    def _remember_sizes(self, group_id: str, topics: Iterable[str]) -> None:
+        if self.settings().reads_added_partitions:
+            self._first_sizes.remember(group_id, topics, knows_topics=self.knows_topics)
+
+    def _check_sizes(self, group_id: str) -> None:
+        """Write the first sizes that a group lacks, as after an upgrade, and delete those of topics
+        that it no longer reads."""
+        group = self.groups.get(group_id)
+        read = group.machine.topics if group is not None and group.has_offsets else _NO_TOPICS
+        pending = chain(self._open.keys_of(group_id), self._appender.keys_of(group_id))
+        committed = {topic for topic, _ in self.offsets(group_id)}
+        committed.update([key.topic for key in pending if type(key) is OffsetKey])
+        self._remember_sizes(group_id, sorted(committed.union(read or ())))
+        if read is not None:
+            self._first_sizes.forget(group_id, but=committed | read)
+            now_ms = self._reactor.wall_ms()
+            self._first_sizes.follow_growth(group_id, sorted(read - committed), now_ms)
+
     # --- whole groups
 
     @answers_later(accepted=ErrorCode.NONE)
@@ -485,6 +541,8 @@ class GroupCoordinator(PartitionCoordinator):
         if error is ErrorCode.NONE:
             self._emptied.pop(group_id, None)
             self.rebalance_log.forget(group_id)
+            self._idle.discard(group_id)
+            self._first_sizes.forget(group_id)
             keys = [OffsetKey(group_id, *partition) for partition in self.offsets(group_id)]
             late = sorted(k for k in self._appender.keys_of(group_id) if type(k) is OffsetKey)
             self._remove(dict.fromkeys([*keys, *self._open.keys_of(group_id)]), done, late=late)
@@ -502,6 +560,7 @@ class GroupCoordinator(PartitionCoordinator):
         self._assumed_ids = {name: self.id_of(name) for name in set(names)}
         self.knows_topics = True
         self.forget_deleted_topics()
+        self._in_slices(self._tidy())
 
     def topics_deleted(self) -> None:
         """Schedule `forget_deleted_topics`, once for all topics that are deleted together."""
@@ -557,43 +616,102 @@ class GroupCoordinator(PartitionCoordinator):
         self._emptied.clear()
         self._logged_limits.clear()
         self.forget_deleted_topics()
-        self._in_slices(self._expire_all())
+        self._in_slices(chain(self._for_each(self._committed.groups, self._expire), self._tidy()))
 
-    def _expire_all(self) -> Iterator[None]:
+    def _for_each(self, group_ids: Iterable[str], visit: Callable[[str], None]) -> Iterator[None]:
+        """Call `visit` for each of these groups, and yield wherever other work may run."""
         groups = offsets = 0
-        for group_id in list(self._committed.groups):
+        for group_id in list(group_ids):
             groups += 1
-            if (committed := self._committed.groups.get(group_id)) is not None:
-                offsets += len(committed.offsets)
-                self._expire(group_id, committed)
+            offsets += len(self.offsets(group_id))
+            visit(group_id)
             if groups >= SLICE_GROUPS or offsets >= SLICE_OFFSETS:
                 groups = offsets = 0
                 yield
 
-    def _expire(self, group_id: str, committed: CommittedGroup) -> None:
-        group = self.groups.get(group_id)
-        in_use = _NO_TOPICS if group is None else group.machine.topics
-        if in_use is None:
+    def _expire(self, group_id: str) -> None:
+        group, committed = self.groups.get(group_id), self._committed.groups.get(group_id)
+        if committed is None:
             return
         if committed.members is not None and group and group.key != GroupKey(group_id):
             # The group has changed its kind, and the tombstone of its classic record was refused
             # then.
             self.submit([StateChange(GroupKey(group_id), None)])
-        now_ms, retention_ms = self._reactor.wall_ms(), self.settings().retention_ms
-        left_ms = -1
-        if group is None or not group.machine.size:
-            left_ms = committed.left_ms
-            if committed.members is not None:
-                left_ms = max(left_ms, decode_group(committed.members).since_ms)
+        if keys := self._unused(group_id, self.settings().retention_ms)[:EXPIRED_MAX]:
+            self._remove(keys, lambda error: None)  # a refusal is repeated at the next check
+        elif group and not committed.offsets and group_id not in self._open.owners():
+            group.expire()
+
+    def _left_ms(self, group_id: str, committed: CommittedGroup) -> int:
+        """Return when the group's last member left, or -1 if it has members or never had any."""
+        group = self.groups.get(group_id)
+        if group is not None and group.machine.size:
+            return -1
+        if committed.members is None:
+            return committed.left_ms
+        return max(committed.left_ms, decode_group(committed.members).since_ms)
+
+    def _unused(self, group_id: str, retention_ms: int | None) -> list[OffsetKey]:
+        """Return the keys of the group's offsets that have expired with this retention."""
+        group, committed = self.groups.get(group_id), self._committed.groups.get(group_id)
+        in_use = _NO_TOPICS if group is None else group.machine.topics
+        if committed is None or in_use is None:
+            return []
         # The members of a mirrored group are in another cluster.
         in_use |= {*filter(self._is_being_filled, {topic for topic, _ in committed.offsets})}
         # Without these offsets, dead letters would be sent twice.
         if group_id.startswith(REPLAY_GROUP):
             in_use |= {topic for (topic, _), each in committed.offsets.items() if each.metadata}
+        left_ms, now_ms = self._left_ms(group_id, committed), self._reactor.wall_ms()
         partitions = expired(committed, in_use, left_ms, now_ms, retention_ms)
         # An open transaction keeps the offsets that it is about to replace, and their group.
         keys = [OffsetKey(group_id, *each) for each in partitions]
-        if keys := [key for key in keys if key not in self._open]:
-            self._remove(keys, lambda error: None)  # a refusal is repeated at the next check
-        elif group and not committed.offsets and group_id not in self._open.owners():
-            group.expire()
+        return [key for key in keys if key not in self._open]
+
+    # --- idle offsets
+
+    @only_reads
+    def idle_offsets(self, group_id: str) -> Mapping[TopicPartition, CommittedOffset]:
+        """Return the offsets that were idle at the last check. Some may be replaced by now."""
+        group = self._idle.groups.get(group_id)
+        return {} if group is None else group.offsets
+
+    def _in_use_again(self, group_id: str) -> None:
+        for idle in self._idle, self._found_idle:
+            if (group := idle.groups.get(group_id)) is not None and group.is_whole:
+                idle.discard(group_id)
+
+    def _tidy(self) -> Iterator[None]:
+        """Free space if it is needed, and check the groups' first sizes."""
+        if self.settings().retention_ms is None:
+            self._found_idle = idle = IdleOffsets()
+            yield from self._for_each(self._committed.groups, partial(self._find_idle, idle))
+            self._idle = idle
+            groups = len(self._committed.groups) - int(FULL * GROUPS_MAX)
+            size = self._committed.live_bytes - int(FULL * LIVE_BYTES_MAX / 2)
+            chosen: list[str] = []
+            for some in slices(idle.to_free(groups, size), SLICE_GROUPS):
+                chosen += some
+                yield
+            yield from self._for_each(chosen, self._delete_idle)
+        if self.knows_topics and self.settings().reads_added_partitions:
+            group_ids = chain(self._committed.groups, self._committed.first_sizes)
+            yield from self._for_each(dict.fromkeys(group_ids), self._check_sizes)
+
+    def _find_idle(self, idle: IdleOffsets, group_id: str) -> None:
+        if keys := self._unused(group_id, IDLE_MS):
+            group, committed = self.groups.get(group_id), self._committed.groups[group_id]
+            offsets = {key[1:]: committed.offsets[key[1:]] for key in keys}
+            is_whole = len(keys) == len(committed.offsets) and not (group and group.machine.size)
+            idle.add(group_id, offsets, self._left_ms(group_id, committed), is_whole=is_whole)
+
+    def _delete_idle(self, group_id: str) -> None:
+        """Delete the group's offsets that are still idle, and then the group if it has no more."""
+
+        def deleted(error: ErrorCode) -> None:
+            if error is ErrorCode.NONE:  # a refusal is repeated at the next check
+                self._idle.discard(group_id)
+                self._expire(group_id)
+
+        if keys := self._unused(group_id, IDLE_MS)[:EXPIRED_MAX]:
+            self._remove(keys, deleted)

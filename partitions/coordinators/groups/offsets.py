@@ -18,6 +18,7 @@ from partitions.coordinators.groups.records import (
     GroupKey,
     Key,
     OffsetKey,
+    TopicKey,
     size_of,
     size_of_offset,
 )
@@ -68,10 +69,17 @@ class CommittedGroups:
         self.live_bytes = 0
         self._by_topic: dict[NameAndId, dict[str, int]] = {}
         """How many offsets each group has committed in each topic."""
+        self.first_sizes: dict[str, dict[str, bytes]] = {}
+        """The encoded records of `first_sizes`, by group and topic. They make no group exist, and
+        are not part of `live_bytes`."""
+        self.first_sizes_bytes = 0
 
     def apply(self, change: StateChange) -> None:
         """Apply a record that was just committed, or read while loading the log."""
         key, value = change
+        if isinstance(key, TopicKey):
+            self._first_size(key, value)
+            return
         committed = self.groups.get(key.group)
         if committed is None:
             if value is None:
@@ -137,6 +145,17 @@ class CommittedGroups:
             committed.consumer[key] = value
             self.live_bytes += size_of(StateChange(key, value))
 
+    def _first_size(self, key: TopicKey, value: CommittedOffset | bytes | None) -> None:
+        assert not isinstance(value, CommittedOffset)
+        sizes = self.first_sizes.setdefault(key.group, {})
+        if key.topic in sizes:
+            self.first_sizes_bytes -= size_of(StateChange(key, sizes.pop(key.topic)))
+        if value is not None:
+            sizes[key.topic] = value
+            self.first_sizes_bytes += size_of(StateChange(key, value))
+        if not sizes:
+            del self.first_sizes[key.group]
+
     def keys(self) -> Iterator[Key]:
         """Yield the key of every committed offset and group record that this partition of
         `__consumer_offsets` has, except deleted ones."""
@@ -146,6 +165,9 @@ class CommittedGroups:
             yield from committed.consumer
             for topic, partition in committed.offsets:
                 yield OffsetKey(group, topic, partition)
+        for group, sizes in self.first_sizes.items():
+            for topic in sizes:
+                yield TopicKey(group, topic)
 
     def topics(self) -> Iterable[NameAndId]:
         """Return the topics in which any group has a committed offset."""
@@ -180,6 +202,8 @@ class CommittedGroups:
     def value(self, key: Key) -> CommittedOffset | bytes | None:
         """Return the latest committed value of the `__consumer_offsets` record with this key (an
         offset, or a group's encoded metadata), or None if there is none."""
+        if type(key) is TopicKey:
+            return self.first_sizes.get(key.group, {}).get(key.topic)
         committed = self.groups.get(key.group)
         if committed is None:
             return None
@@ -205,25 +229,23 @@ def expired(
     in_use: frozenset[str],
     left_ms: int,
     now_ms: int,
-    retention_ms: int,
+    retention_ms: int | None,
 ) -> list[TopicPartition]:
-    """Return the partitions whose committed offsets have expired, at most EXPIRED_MAX of them.
+    """Return the partitions whose committed offsets have expired.
 
     The offsets of a group expire `retention_ms` after its last member left (`left_ms`, -1 if
     unknown). If there never was a member, or there are members now, each offset expires that long
     after its own commit. An offset with an expiry time from the client expires at that time.
-    Offsets of topics that are `in_use` never expire.
+    Without `retention_ms`, no other does. Offsets of topics that are `in_use` never expire.
     """
-    due: list[TopicPartition] = []
-    for partition, offset in committed.offsets.items():
-        if partition[0] not in in_use and now_ms >= _due_ms(offset, left_ms, retention_ms):
-            due.append(partition)
-            if len(due) == EXPIRED_MAX:
-                break
-    return due
+    return [
+        partition
+        for partition, offset in committed.offsets.items()
+        if partition[0] not in in_use and _is_due(offset, left_ms, now_ms, retention_ms)
+    ]
 
 
-def _due_ms(offset: CommittedOffset, left_ms: int, retention_ms: int) -> int:
+def _is_due(offset: CommittedOffset, left_ms: int, now_ms: int, retention_ms: int | None) -> bool:
     if offset.expire_ms >= 0:
-        return offset.expire_ms
-    return max(offset.commit_ms, left_ms) + retention_ms
+        return now_ms >= offset.expire_ms
+    return retention_ms is not None and now_ms >= max(offset.commit_ms, left_ms) + retention_ms

@@ -6,6 +6,8 @@ from 3 on the types in `assigned.records`. A value begins with the version of it
 value is a tombstone. Offsets are written in version 4, which has a field for the topic's id.
 Classic groups are written in version 3; their version 4 differs only in being flexible.
 
+Type 21001 is our own (`first_sizes`). Kafka's tools and earlier releases skip it.
+
 Most records are committed offsets. For speed, the usual ones are packed and unpacked directly.
 """
 
@@ -25,6 +27,7 @@ OFFSET_KEYS: Final = (0, 1)
 GROUP_KEY: Final = 2
 """The key of a record in `__consumer_offsets` begins with a type number: 0 or 1 for a committed
 offset, and 2 for a classic group's metadata."""
+TOPIC_KEY: Final = 21001
 _OFFSET_KEY_WRITTEN: Final = 1
 _OFFSET_WRITTEN: Final = 4
 _GROUP_WRITTEN: Final = 3
@@ -36,7 +39,7 @@ counting the client's metadata string."""
 _NO_TIME = -1
 _OFFSET_KIND: Final = _OFFSET_KEY_WRITTEN.to_bytes(2)
 _GROUP_KIND: Final = GROUP_KEY.to_bytes(2)
-_KEYS_WRITTEN: Final = {_OFFSET_KIND: 2, _GROUP_KIND: 1} | {
+_KEYS_WRITTEN: Final = {_OFFSET_KIND: 2, _GROUP_KIND: 1, TOPIC_KEY.to_bytes(2): 2} | {
     kind.to_bytes(2): 2 if kind in KINDS_WITH_NAME else 1 for kind in KeyKind
 }
 """The number of strings in each type of key that this release writes, by the key's first two bytes;
@@ -71,6 +74,13 @@ class GroupKey(NamedTuple):
     """The key of a group's metadata record."""
 
     group: str
+
+
+class TopicKey(NamedTuple):
+    """The key of the number of partitions that a topic had when a group began to read it."""
+
+    group: str
+    topic: str
 
 
 class CommittedOffset(NamedTuple):
@@ -108,7 +118,7 @@ class GroupValue(NamedTuple):
     """The wall-clock time of the group's last change of state, or -1 if unknown."""
 
 
-Key = OffsetKey | GroupKey | ConsumerKey
+Key = OffsetKey | GroupKey | ConsumerKey | TopicKey
 
 
 # --- writing
@@ -120,7 +130,7 @@ def size_of(change: StateChange) -> int:
     if type(value) is CommittedOffset:
         return size_of_offset(key, value)
     size = RECORD_OVERHEAD_BYTES + _bytes_of(key.group)
-    if type(key) is OffsetKey:
+    if type(key) is OffsetKey or type(key) is TopicKey:
         size += _bytes_of(key.topic)
     elif type(key) is ConsumerKey:
         size += _bytes_of(key.name)
@@ -145,6 +155,9 @@ def encode_key(key: Key) -> bytes:
         return head + topic + _INT32.pack(key.partition)
     if type(key) is ConsumerKey and key.kind in KINDS_WITH_NAME:
         return encode_data(record_keys.MemberKey(kind=key.kind, group=key.group, name=key.name), 0)
+    if type(key) is TopicKey:
+        named = record_keys.MemberKey(kind=TOPIC_KEY, group=key.group, name=key.topic)
+        return encode_data(named, 0)
     kind = key.kind if type(key) is ConsumerKey else GROUP_KEY
     return encode_data(record_keys.OwnerKey(kind=kind, owner=key.group), 0)
 
@@ -217,6 +230,9 @@ def decode(key: bytes | None, value: bytes | None) -> StateChange | None:
         return _new(StateChange, (offset_key, None if value is None else _decode_offset(value)))
     if kind == GROUP_KEY:
         return StateChange(GroupKey(read_key(record_keys.OwnerKey, key).owner), value)
+    if kind == TOPIC_KEY:
+        named = read_key(record_keys.MemberKey, key)
+        return StateChange(TopicKey(named.group, named.name), value)
     if kind in KINDS_WITH_NAME:
         member = read_key(record_keys.MemberKey, key)
         return StateChange(ConsumerKey(member.group, KeyKind(kind), member.name), value)

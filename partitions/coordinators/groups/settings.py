@@ -132,13 +132,15 @@ def _at_least(name: str, value: int, least: int) -> None:
 
 
 class CoordinatorSettings(NamedTuple):
-    """The broker's settings for all kinds of groups."""
+    """The broker's settings for all kinds of groups, with Kafka's defaults."""
 
     groups: ClassicGroupSettings = ClassicGroupSettings()
-    retention_ms: int = 7 * 24 * 3600 * 1000
+    retention_ms: int | None = 7 * 24 * 3600 * 1000
     """Unused committed offsets expire after this time, which comes from
-    offsets.retention.minutes."""
+    offsets.retention.minutes. With None, they stay while there is space (`idle_offsets`)."""
     consumer_groups: ConsumerGroupSettings = ConsumerGroupSettings()
     share_groups: ConsumerGroupSettings = ConsumerGroupSettings(max_size=200, assignors=("simple",))
     """Share groups take their values from the settings `group.share.*`."""
     streams_groups: StreamsGroupSettings = StreamsGroupSettings()
+    reads_added_partitions: bool = False
+    """group.added.partitions.from.start: see `first_sizes`."""

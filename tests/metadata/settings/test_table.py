@@ -35,6 +35,7 @@ OURS = (
     "delay.",
     "schema.registry.",
     "follower.catch.up.",
+    "group.added.",
     "import.",
     "retention.basis",
     "log.retention.basis",
