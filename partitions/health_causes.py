@@ -43,6 +43,7 @@ class HealthCause(Enum):
     DELAY_TOPIC_KEEPS = "waiting_room_keeps_records"
     DELAY_TOPIC_SPLITS_KEYS = "waiting_room_splits_keys"
     DELAY_TOPIC_STUCK = "waiting_room_stuck"
+    SHARE_GROUP_FAILING = "share_group_failing"
     SHARE_GROUP_FULL = "share_group_full"
     DISK_FILLING = "disk_filling"
     REQUEST_MEMORY = "requests_wait_for_memory"

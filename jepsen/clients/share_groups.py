@@ -52,6 +52,12 @@ REFUSALS: Final = frozenset(
 """Errors that prove that acknowledgements were rejected. After any other, they may be stored."""
 
 
+NO_BACKOFF = {"share.redelivery.backoff.ms": "0"}
+"""Otherwise a record's ten deliveries would outlast the test."""
+_LACKS_BACKOFF = ErrorCode.INVALID_CONFIG, ErrorCode.UNSUPPORTED_VERSION
+"""Apache Kafka has no such setting, and neither has a cluster at a low feature level."""
+
+
 class PhantomRecords(AssertionError):
     """A ShareFetch acquired offsets that have no records, for example because compaction removed
     them."""
@@ -119,6 +125,11 @@ class ShareClient:
         try:
             with closing(self._group.client()) as client:
                 await configs.alter(client, configs.ConfigOwnerType.GROUP, {name: self._settings})
+                try:
+                    await configs.alter(client, configs.ConfigOwnerType.GROUP, {name: NO_BACKOFF})
+                except ClientError as error:
+                    if error.code not in _LACKS_BACKOFF:
+                        raise
                 await heartbeat(client, name, FIRST_MEMBER, JOINS, topics)
         except ClientError as error:
             raise Failed(name_of(error)) from error

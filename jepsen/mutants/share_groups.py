@@ -7,12 +7,15 @@ from typing import Any
 from jepsen.mutants.table import Patch, mutant
 from partitions.api.data import committed_sequence
 from partitions.api.share_groups.dead_letters import DeadLetterAccess
+from partitions.broker import group_settings
 from partitions.coordinators.groups.share import isolation
-from partitions.coordinators.groups.share.leader import LedSharePartition
+from partitions.coordinators.groups.share.backoff import RedeliveryBackoff
+from partitions.coordinators.groups.share.leader import GroupRules, LedSharePartition
 from partitions.coordinators.groups.share.reading import ShareReader
 from partitions.coordinators.groups.share.share_partition import (
     DurableState,
     IfIsolated,
+    ShareLimits,
     SharePartition,
 )
 from partitions.coordinators.groups.share.state_records import EPOCH_RESTART, ShareSnapshot
@@ -170,3 +173,24 @@ def wrap_the_state_epoch(patch: Patch) -> None:
     """Plant a bug: the last state epoch counts as newer than the 0 that follows it, so a delayed
     write undoes an administrator's reset."""
     patch.setattr(ShareSnapshot, "fences", lambda self, epoch: epoch < self.state_epoch)
+
+
+@mutant()
+def archive_exhausted_records(patch: Patch) -> None:
+    """Plant a bug: a share group without a dead-letter topic drops a record that has used up its
+    deliveries."""
+    patch.setattr(ShareLimits, "retries_for_ever", property(lambda self: False))
+
+
+@mutant()
+def give_share_groups_kafkas_defaults(patch: Patch) -> None:
+    """Plant a bug: a new share group starts at the end, gets aborted records, and retries without
+    a pause."""
+    rules = group_settings._share_rules
+
+    def as_in_kafka(keeps_unfinished: bool, value: Any) -> GroupRules:
+        return GroupRules(
+            rules(keeps_unfinished, value).limits._replace(backoff=RedeliveryBackoff())
+        )
+
+    patch.setattr(group_settings, "_share_rules", as_in_kafka)

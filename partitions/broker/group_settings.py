@@ -70,8 +70,17 @@ def _same(some: tuple[object, ...], others: tuple[object, ...]) -> bool:
     return all(one is other for one, other in zip(some, others, strict=True))
 
 
-def share_rules(value: Value) -> GroupRules:
-    """Return the rules that follow from a share group's effective settings."""
+def share_rules(
+    live: LiveSettings, image: Callable[[], MetadataImage]
+) -> Callable[[str], GroupRules]:
+    """Return a function that finds a share group's rules by its id."""
+    make = partial(_share_rules, live.switch("group.share.keep.unfinished.records"))
+    own = OwnSettings(live, image, make)
+    usual = make(lambda name: group_value(name, {}, live.layers()))  # None of these is dynamic.
+    return lambda group_id: own.of(group_id) or usual
+
+
+def _share_rules(keeps_unfinished: bool, value: Value) -> GroupRules:
     dead_letters = value("errors.deadletterqueue.topic.name")
     limits = ShareLimits(
         value("share.partition.max.record.locks"),
@@ -83,6 +92,7 @@ def share_rules(value: Value) -> GroupRules:
             max_us=value("share.redelivery.backoff.max.ms") * 1000,
             factor=value("share.redelivery.backoff.factor"),
         ),
+        keeps_unfinished=keeps_unfinished,
     )
     return GroupRules(
         limits,

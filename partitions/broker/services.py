@@ -53,7 +53,7 @@ from partitions.api.streams_groups.internal_topics import StreamsTopics
 from partitions.api.streams_groups.services import StreamsServices
 from partitions.api.transactions.services import TransactionServices
 from partitions.broker.component_settings import VOTERS
-from partitions.broker.group_settings import OwnSettings, share_rules
+from partitions.broker.group_settings import share_rules
 from partitions.broker.object_store import ClusterObjectStore
 from partitions.broker.schema_lookup import SchemaLookup
 from partitions.coordinators.groups.coordinators import (
@@ -396,7 +396,7 @@ class BrokerServices:
         authorizer = _authorizer(live, image)
         self.access = access = Access(authorizer, AuditLog(reactor), boundary_of(reactor))
         self.coordinators = coordinators
-        self._own_share_rules = OwnSettings(live, image, share_rules)
+        self._rules_of = share_rules(live, image)
         timeouts = Timeouts(reactor)
         base = _Base(
             reactor=reactor, timeouts=timeouts, image=image, settings=settings, access=access
@@ -554,7 +554,7 @@ class BrokerServices:
     def _share_rules(self, group_id: str) -> GroupRules:
         """Return a share group's effective settings, such as its delivery count limit: its own
         overrides, or else the broker's defaults."""
-        return self._own_share_rules.of(group_id) or GroupRules(self.settings.share_limits)
+        return self._rules_of(group_id)
 
 
 def _share_leader(

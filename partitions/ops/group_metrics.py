@@ -230,7 +230,8 @@ SHARE_GROUPS.counters(
     "quorate_share_group_given_up_total",
     ("group",),
     "Records that are not delivered again, because they have reached the group's "
-    "`share.delivery.count.limit`. Rejected records do not count.",
+    "`share.delivery.count.limit`. Rejected records do not count, nor those that are retried "
+    "because the group has no dead-letter topic.",
     _by_share_group(lambda traffic: traffic.given_up),
 )
 SHARE_GROUPS.counters(

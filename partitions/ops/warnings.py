@@ -274,7 +274,13 @@ def of_delay_topic_contents(
 def of_share_groups(
     node: int, image: MetadataImage, leader: ShareLeader, states: ShareStateCoordinators
 ) -> Iterator[HealthWarning]:
-    """Warn about share groups whose consumers get no more records because a limit is reached."""
+    """Warn about share groups whose consumers get no more records because a limit is reached, and
+    about those whose failing records will lead there."""
+    for key, reason in nsmallest(SHARE_GROUPS_MAX, bounds.exhausted(leader)):
+        if (topic := image.topics.get(key.topic_id)) is not None:
+            where = f"{topic.name}-{key.partition}"
+            text = f"share group {key.group_id} keeps retrying records of {where}: {reason}"
+            yield HealthWarning(HealthCause.SHARE_GROUP_FAILING, text, [topic.name])
     for key, reason in nsmallest(SHARE_GROUPS_MAX, bounds.reached(leader)):
         if (topic := image.topics.get(key.topic_id)) is not None:
             text = f"share group {key.group_id} gets no new records of {topic.name}-{key.partition}"

@@ -25,6 +25,7 @@ from partitions.client.groups.descriptions import GroupProtocol, describe
 from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, ShareConsumer
 from partitions.tools.admin.connecting import complete, connected, failure, long_running, run, told
 from partitions.tools.admin.queues.lookup import (
+    DEAD_LETTER_SETTING,
     ShareQueue,
     find_queue,
     find_without_settings,
@@ -237,13 +238,15 @@ class DeliveriesMax:
             settings = run(self._target, settings_of, self._group)
         except Denied:
             return None
+        if not settings[DEAD_LETTER_SETTING]["value"]:
+            return None  # Whether the limit ends the deliveries then depends on the brokers.
         limit = settings["share.delivery.count.limit"]["value"]
         assert limit is not None  # Only a secret has no value.
         return int(limit)
 
     def ask(self) -> int | None:
         """Read the delivery limit from a broker, or return the last known limit if that fails.
-        Return None if the user may not read it."""
+        Return None if the user may not read it, or the group has no dead-letter topic."""
         if self._last is None:
             return None
         try:

@@ -67,8 +67,18 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
     ConfigDef(
         "group.share.delivery.count.limit",
         int32(5, low=2, high=10),
-        "Maximum number of times that a record is delivered to a share group. If no member "
-        "accepts it by then, it is archived.",
+        "How many deliveries of a record may fail before it goes to its share group's dead-letter "
+        "topic. For a group without one, see `group.share.keep.unfinished.records`.",
+    ),
+    ConfigDef(
+        "group.share.keep.unfinished.records",
+        boolean(default=True),
+        "Whether share groups keep the records that no member has accepted or rejected. A group "
+        "without a dead-letter topic then goes on retrying a record that has used up its "
+        "deliveries, instead of archiving it. For a group with one, the default `retention.ms` "
+        "deletes no unfinished record.",
+        kafka=False,
+        kafka_default="false",
     ),
     ConfigDef(
         "group.share.min.delivery.count.limit",
@@ -163,17 +173,21 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
 OF_ONE_GROUP: tuple[ConfigDef, ...] = (
     ConfigDef(
         "share.auto.offset.reset",
-        string("latest", Parsed(_first_age_ms, "latest, earliest or by_duration:PnDTnHnMnS")),
+        string("earliest", Parsed(_first_age_ms, "latest, earliest or by_duration:PnDTnHnMnS")),
         "Where a new share group starts to read: at the end of the log (`latest`), at its start "
         "(`earliest`), or at the records of a given age (`by_duration:PT2H` for the last two "
         "hours).",
         scope=Scope.GROUP,
+        kafka_note="latest in Kafka.",
+        kafka_default="latest",
     ),
     ConfigDef(
         "share.isolation.level",
-        string("read_uncommitted", OneOfWords(("read_uncommitted", "read_committed"))),
+        string("read_committed", OneOfWords(("read_uncommitted", "read_committed"))),
         "Whether the group only gets records of committed transactions.",
         scope=Scope.GROUP,
+        kafka_note="read_uncommitted in Kafka.",
+        kafka_default="read_uncommitted",
     ),
     *overrides(
         SHARE_GROUPS,
@@ -186,12 +200,13 @@ OF_ONE_GROUP: tuple[ConfigDef, ...] = (
     own_interval("share"),
     ConfigDef(
         "share.redelivery.backoff.ms",
-        int32(0, low=0, high=BACKOFF_MS_MAX),
+        int32(1000, low=0, high=BACKOFF_MS_MAX),
         "How long a record waits for redelivery after its first delivery has failed: it was "
         "released, its lock expired, or its member left. Random jitter adds up to 20% to each "
-        "pause. 0: records are delivered again at once.",
+        "pause. 0: records are delivered again at once, until they have used up their deliveries.",
         scope=Scope.GROUP,
         kafka=False,
+        kafka_default="0",
     ),
     ConfigDef(
         "share.redelivery.backoff.max.ms",
@@ -214,8 +229,8 @@ OF_ONE_GROUP: tuple[ConfigDef, ...] = (
             "", Pattern(r"(?!__)[a-zA-Z0-9._-]{0,249}", "the name of a topic that is not internal")
         ),
         "The topic for a share group's records that are rejected or fail too often. The topic "
-        "needs `errors.deadletterqueue.group.enable=true`. Empty: they are only archived. "
-        "Setting it needs WRITE or ALTER_CONFIGS on that topic.",
+        "needs `errors.deadletterqueue.group.enable=true`. Empty: rejected records are only "
+        "archived. Setting it needs WRITE or ALTER_CONFIGS on that topic.",
         scope=Scope.GROUP,
         kafka_note="Kafka needs no permission on the topic.",
         permissions=(SettingPermission(("WRITE", "ALTER_CONFIGS"), PermissionOn.NAMED_TOPIC),),

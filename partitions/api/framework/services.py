@@ -13,7 +13,6 @@ from metadata.cluster.live_settings import LiveSettings
 from metadata.quorum.description import QuorumView
 from metadata.settings import ConfigEntry
 from partitions.api.framework.authorization import Access
-from partitions.coordinators.groups.share.share_partition import ShareLimits
 from partitions.coordinators.runtime.coordinators import LoadingPauses
 from partitions.errors import ErrorCode
 from partitions.health_causes import HealthWarning
@@ -60,11 +59,6 @@ class ApiSettings:
         self.dead_letters_prefix = live.text("errors.deadletterqueue.topic.name.prefix")
         self.create_dead_letters = live.switch("errors.deadletterqueue.auto.create.topics.enable")
         self.share_sessions_max = live.integer("group.share.max.share.sessions")
-        self.share_limits = ShareLimits(
-            live.integer("group.share.partition.max.record.locks"),
-            live.integer("group.share.delivery.count.limit"),
-            live.integer("group.share.record.lock.duration.ms") * 1000,
-        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -276,7 +276,7 @@ def _started(
 ) -> Iterator[CopyFinding]:
     """Report the partitions that a group has `read` by the later point, but gets no offset in."""
     first = read.keys() - offsets_in(restored, topics).keys()
-    starts_early = new.is_share and restored.settings.get(_SHARE_RESET) == "earliest"
+    starts_early = new.is_share and restored.settings.get(_SHARE_RESET, "earliest") == "earliest"
     if first and not starts_early:
         # For a group that does not exist, `reset-offsets` would create a consumer group.
         is_absent = new.is_share and not restored.offsets
@@ -320,10 +320,11 @@ def of_group_settings(
         changed = _changed(old.settings, new.settings)
         if not changed or (names is not None and old.name not in names):
             continue
-        changes, reset = ", ".join(changed.values()), new.settings.get(_SHARE_RESET, "latest")
+        changes, reset = ", ".join(changed.values()), new.settings.get(_SHARE_RESET, "earliest")
+        starts_late = group.settings.get(_SHARE_RESET, "earliest") != "earliest"
         if old.name in groups and group.settings == new.settings:
             yield notice(FindingKind.GROUP_APPEARED, old.name)
-        elif _SHARE_RESET in changed and reset != "latest" and not group.offsets:
+        elif _SHARE_RESET in changed and reset != "latest" and starts_late and not group.offsets:
             cure = _share_reset(old.name, reset)
             yield difference(FindingKind.GROUP_STARTS_LATE, old.name, cure, changes=changes)
         else:

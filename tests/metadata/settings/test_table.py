@@ -36,6 +36,7 @@ OURS = (
     "schema.registry.",
     "follower.catch.up.",
     "group.added.",
+    "group.share.keep.",
     "import.",
     "retention.basis",
     "log.retention.basis",

@@ -34,6 +34,22 @@ def reached(leader: ShareLeader) -> Iterator[tuple[ShareKey, str]]:
             yield key, reason
 
 
+def exhausted(leader: ShareLeader) -> Iterator[tuple[ShareKey, str]]:
+    """Yield each share partition on this broker that goes on retrying records which have used up
+    their deliveries. They count as in flight, so enough of them stop all others. Each comes with a
+    message for the operator."""
+    limits_of = cache(lambda group_id: leader.rules(group_id).limits)
+    for key, window in [*[(led.key, led.partition) for led in leader], *leader.resting]:
+        if window is not None and (limits := limits_of(key.group_id)).retries_for_ever:
+            if count := window.exhausted(limits.deliveries):
+                text = (
+                    f"{count:,} have failed at least {limits.deliveries} times, and at "
+                    f"{limits.record_locks:,} the group gets no new ones; fix what fails, reject "
+                    "them, or give the group a dead-letter topic"
+                )
+                yield key, text
+
+
 def reached_by(leader: ShareLeader, key: ShareKey) -> str | None:
     """Return a message for the operator if the share partition `key` can deliver no new records,
     because share.partition.max.record.locks or the broker's memory limit is reached. The message

@@ -97,8 +97,7 @@ class GroupRules(NamedTuple):
     """share.isolation.level: if true, members get no records of open or aborted transactions."""
     dead_letter_topic: str = ""
     """errors.deadletterqueue.topic.name: records that were rejected or have used up their
-    deliveries go to this topic. If the name is empty, they are just marked as done, and never
-    delivered again."""
+    deliveries go to this topic. It may be empty: see `SharePartition.decide`."""
     copies_records: bool = False
     """errors.deadletterqueue.copy.record.enable: dead letters include the failed record's key,
     value and headers."""

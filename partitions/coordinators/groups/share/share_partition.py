@@ -11,7 +11,8 @@ start are done.
     acquired   released or lost, with deliveries left    available
     acquired   rejected, or the last delivery failed     undecided
     undecided  the limit of deliveries has been raised   available (unless rejected)
-    undecided  the group has no dead-letter topic        archived
+    undecided  the group has no dead-letter topic        available (archived if rejected, or
+                                                         without `keeps_unfinished`)
     undecided  the group has a dead-letter topic         archiving
     archiving  the dead letter is durable                archived
 
@@ -35,6 +36,7 @@ records. There are at most about twice as many ranges as records that count agai
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right, insort
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import Enum, IntEnum, auto
 from functools import partial
@@ -46,6 +48,13 @@ from partitions.coordinators.groups.share.backoff import RedeliveryBackoff
 from partitions.coordinators.groups.share.traffic import ShareTraffic
 from partitions.errors import ErrorCode, KafkaError
 from raftlog.only_reads import only_reads
+
+FAILURES_MAX = 100
+"""The delivery count of a record that is retried without end stops rising here. So it fits into 16
+bits, and its backoff into a float."""
+RETRY_US = 1_000_000
+"""The least first pause from which the backoff of such a record grows, so that it is never retried
+in a tight loop."""
 
 
 class RecordState(IntEnum):
@@ -104,6 +113,13 @@ class ShareLimits(NamedTuple):
     dead_letters: bool = False
     """Whether the group has a dead-letter topic."""
     backoff: RedeliveryBackoff = RedeliveryBackoff()
+    keeps_unfinished: bool = False
+    """group.share.keep.unfinished.records."""
+
+    @property
+    def retries_for_ever(self) -> bool:
+        """Return whether a record that has used up its deliveries is delivered again."""
+        return self.keeps_unfinished and not self.dead_letters
 
 
 class StateBatch(NamedTuple):
@@ -234,6 +250,9 @@ class _Index:
         """When each acquisition lock and redelivery backoff expires."""
         self.isolating: set[str] = set()
         """Ids of the members that hold an isolated record. No member holds two."""
+        self.failures = Counter[int]()
+        """How many available or acquired records have had each number of failed deliveries, from 1
+        on."""
 
     def add(self, each: _Range) -> None:
         self.records[each.state] += each.last + 1 - each.first
@@ -243,6 +262,8 @@ class _Index:
             insort(self.deadlines, (each.until_us, each))
         if each.isolated and each.member:
             self.isolating.add(each.member)
+        if failures := _failures(each):
+            self.failures[failures] += each.last + 1 - each.first
 
     def remove(self, each: _Range) -> None:
         self.records[each.state] -= each.last + 1 - each.first
@@ -252,6 +273,8 @@ class _Index:
             del self.deadlines[bisect_left(self.deadlines, (each.until_us, each))]
         if each.isolated:
             self.isolating.discard(each.member)
+        if failures := _failures(each):
+            self.failures[failures] -= each.last + 1 - each.first
 
     def _list_of(self, each: _Range) -> list[_Range] | None:
         if each.state is RecordState.AVAILABLE:
@@ -364,6 +387,12 @@ class SharePartition:
                 not each.state.is_done and each.deliveries > (each.state is RecordState.ACQUIRED)
             )
         )
+
+    @only_reads
+    def exhausted(self, deliveries: int) -> int:
+        """Return the number of records that are still delivered, although at least this many of
+        their deliveries have failed."""
+        return sum([count for n, count in self._index.failures.items() if n >= deliveries])
 
     def in_backoff(self, now_us: int) -> int:
         """Return the number of records that are waiting out the backoff after a failed delivery."""
@@ -555,8 +584,8 @@ class SharePartition:
 
     def _returned(self, now_us: int, records: _Range) -> _Range:
         """Return the new state of records that a member has released. They become available again,
-        unless they have used up their deliveries: then `decide` will later discard them or make
-        them dead letters."""
+        unless they have used up their deliveries: then `decide` will later say what becomes of
+        them."""
         if records.deliveries >= self.limits.deliveries:
             return self._leave_undecided(records)
         return self._pausing(now_us, records._replace(isolated=False))
@@ -584,6 +613,8 @@ class SharePartition:
         """Return the new state of records whose delivery has failed: they are available again, but
         only after the redelivery backoff if the group has one."""
         backoff = self.limits.backoff
+        if self.limits.retries_for_ever and records.deliveries >= self.limits.deliveries:
+            backoff = backoff._replace(first_us=max(backoff.first_us, RETRY_US))
         if not backoff.first_us:
             return _ready(records)
         pause_us = backoff.pause_us(records.deliveries, self._chance())
@@ -606,8 +637,8 @@ class SharePartition:
 
         They are queued for the dead-letter topic if the group has one, and otherwise marked as
         done. Records that were not rejected become available again instead if the delivery limit
-        has been raised. `self.limits` must include every change of settings made before
-        `take_undecided` was called.
+        has been raised, or the group `retries_for_ever`. `self.limits` must include every change of
+        settings made before `take_undecided` was called.
         """
         self._change([(first, last, partial(self._decided, now_us)) for first, last in undecided])
         self._advance()
@@ -617,6 +648,9 @@ class SharePartition:
         if not rejected:
             if deliveries < self.limits.deliveries:
                 return self._pausing(now_us, records)
+            if self.limits.retries_for_ever:
+                counted = min(deliveries, FAILURES_MAX)
+                return self._pausing(now_us, _Range(first, last, RecordState.AVAILABLE, counted))
             self._traffic.given_up += last + 1 - first
         if not self.limits.dead_letters:
             return _archived(records)
@@ -781,6 +815,12 @@ def _durable(records: _Range) -> StateBatch:
     if state is RecordState.ACQUIRED:
         return StateBatch(first, last, RecordState.AVAILABLE, deliveries - 1)
     return StateBatch(first, last, state, deliveries)
+
+
+def _failures(records: _Range) -> int:
+    if records.state is RecordState.ACQUIRED:
+        return records.deliveries - 1
+    return records.deliveries if records.state is RecordState.AVAILABLE else 0
 
 
 def _is_stored(batch: StateBatch) -> bool:
