@@ -8,6 +8,7 @@ from jepsen.mutants.table import Patch, mutant
 from partitions.api.data import committed_sequence
 from partitions.api.share_groups.dead_letters import DeadLetterAccess
 from partitions.broker import group_settings
+from partitions.coordinators.groups.queue_retention import QueueRetention
 from partitions.coordinators.groups.share import isolation
 from partitions.coordinators.groups.share.backoff import RedeliveryBackoff
 from partitions.coordinators.groups.share.leader import GroupRules, LedSharePartition
@@ -19,7 +20,7 @@ from partitions.coordinators.groups.share.share_partition import (
     SharePartition,
 )
 from partitions.coordinators.groups.share.state_records import EPOCH_RESTART, ShareSnapshot
-from partitions.errors import ErrorCode
+from partitions.errors import ErrorCode, KafkaError
 
 
 @mutant()
@@ -194,3 +195,23 @@ def give_share_groups_kafkas_defaults(patch: Patch) -> None:
         )
 
     patch.setattr(group_settings, "_share_rules", as_in_kafka)
+
+
+@mutant()
+def expire_unfinished_messages(patch: Patch) -> None:
+    """Plant a bug: the default retention deletes a queue's messages before they are done."""
+    patch.setattr(QueueRetention, "may_keep", lambda self, replica: False)
+
+
+@mutant()
+def take_silence_for_no_queue(patch: Patch) -> None:
+    """Plant a bug: retention goes on if a queue's coordinator does not answer."""
+    readers = QueueRetention._readers
+
+    async def hasty(self: QueueRetention) -> Any:
+        try:
+            return await readers(self)
+        except KafkaError:
+            return {}
+
+    patch.setattr(QueueRetention, "_readers", hasty)

@@ -61,6 +61,7 @@ from partitions.coordinators.groups.coordinators import (
     GroupCoordinators,
     ShareGroupExistence,
 )
+from partitions.coordinators.groups.queue_retention import QueueRetention
 from partitions.coordinators.groups.rewinds import Rewinds
 from partitions.coordinators.groups.settings import CoordinatorSettings
 from partitions.coordinators.groups.share.dead_letters import DeadLetterWriter
@@ -408,6 +409,15 @@ class BrokerServices:
         self.dead_letters = DeadLetterWriter(reactor, self._share_rules, dead_letters)
         self.share_leader = _share_leader(
             reactor, rpc, catch_up, partitions, coordinators, self._share_rules, self.dead_letters
+        )
+        self.queue_retention = QueueRetention(
+            reactor=reactor,
+            rpc=rpc,
+            live=live,
+            image=image,
+            leaders=partitions,
+            groups=coordinators.groups,
+            states=self.share_leader.states,
         )
         responses = ByteBudget(min(RESPONSE_BUDGET_BYTES, budget_bytes))
         polls = ByteBudget(min(POLL_BUDGET_BYTES, budget_bytes))

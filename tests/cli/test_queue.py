@@ -17,6 +17,8 @@ from cli.commands.queue.starting import CannotStart
 from cli.commands.queue.worker import QueueWorker
 from cli.exits import ExitCode
 from partitions.client import ClientError, FailureStage, TopicPartition
+from partitions.client.groups import resets
+from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.share_consumer import (
     ACCEPT,
     REJECT,
@@ -279,6 +281,8 @@ def test_a_list_asks_once_for_what_grows_with_the_queues(
     for name in names:
         assert quorate("queue", "create", name, "--backoff", "10s").code == 0
         broker.write(TopicPartition(name, 0), [1, 1])
+        started = {TopicPartition(name, 0): 0}  # Nothing pauses in a queue that was never read.
+        broker.run(resets.set_offsets(broker.client, name, GroupProtocol.SHARE, started))
 
     async def admin_ports(client, brokers):
         return dict.fromkeys(brokers, SimpleNamespace(address="the admin port"))

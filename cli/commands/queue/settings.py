@@ -42,7 +42,7 @@ def settings_options(command: Command) -> Command:
             "--backoff",
             type=Seconds(0, 86_400),
             help="The pause before a message is retried after its first failed delivery, such as "
-            "10s. Other messages are not held up. [default for a new queue: 0, no pauses]",
+            "10s. Other messages are not held up. [default for a new queue: 1s]",
         ),
         click.option(
             "--backoff-factor",

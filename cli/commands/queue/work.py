@@ -123,7 +123,7 @@ async def require_settings(client: Client, name: str) -> ShareQueue:
     """Look up the work queue `name`, and raise Failed if it is only a plain topic.
 
     A queue is a topic whose share group has settings of its own. Without those, a new group would
-    start at the topic's end, and have no dead-letter topic.
+    have no dead-letter topic, and in Kafka start at the topic's end.
     """
     queue = await find_queue(client, name)
     if await hides_settings(client, queue.group):  # A worker needs no more than a consumer.

@@ -21,6 +21,7 @@ from partitions.api.framework.request_slices import ITEM_COST, RequestSlices
 from partitions.coordinators.groups.classic.messages import ClassicGroupState
 from partitions.coordinators.groups.coordinator import GroupCoordinator
 from partitions.coordinators.groups.kinds import Classic, ShareGroupKind
+from partitions.coordinators.groups.queue_retention import mark_deleted
 from partitions.coordinators.runtime.state import Done
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation, group_resource
@@ -218,8 +219,9 @@ async def _delete_share_states(
     group = coordinator.get(group_id, ShareGroupKind)
     if group is None or group.machine.members:
         return ErrorCode.NON_EMPTY_GROUP if group else ErrorCode.NOT_COORDINATOR
-    delete_all = partial(services.share_groups.states.delete_all, group_id, is_wanted=is_awaited)
-    return await Call[ErrorCode](delete_all)
+    states = services.share_groups.states
+    error = await Call[ErrorCode](partial(states.delete_all, group_id, is_wanted=is_awaited))
+    return error or await mark_deleted(services.image(), states, group_id)
 
 
 def refuse_delete(

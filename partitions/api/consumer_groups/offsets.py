@@ -209,7 +209,8 @@ class _GroupFetch(NamedTuple):
         """Return those of the named partitions that were added after the group began to read their
         topic, and in which it has not committed."""
         found, offsets = {}, coordinator.offsets(self.asked.group_id)
-        for name, asked in zip(self._names(), self.asked.topics or (), strict=True):
+        for asked in self.asked.topics or ():
+            name = meant(self.services, asked.name, self._id_of(asked))[0]
             topic = self.services.image().topic(name)
             first = coordinator.first_size(self.asked.group_id, name)
             if topic is None or first is None:

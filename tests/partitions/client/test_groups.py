@@ -134,8 +134,8 @@ def test_a_share_consumer_outlives_its_leader() -> None:
         return found[0]
 
     async def story() -> None:
-        earliest = {"crew": {"share.auto.offset.reset": "earliest"}}
-        await configs.alter(client, configs.ConfigOwnerType.GROUP, earliest)
+        at_once = {"crew": {"share.redelivery.backoff.ms": "0"}}
+        await configs.alter(client, configs.ConfigOwnerType.GROUP, at_once)
         first = await take()
         for kind in (RENEW, RELEASE):
             assert await member.acknowledge(first, kind) is None

@@ -13,6 +13,7 @@ from partitions.client import (
     CoordinatorDestination,
     LeaderDestination,
     TopicPartition,
+    configs,
     offsets,
     pending_operations,
 )
@@ -207,6 +208,8 @@ def test_a_recreated_partition_is_read_from_its_start():
 
 def test_a_share_group_keeps_what_it_has_done_before_the_rewind():
     scene = Scene()
+    at_once = {"q": {"share.redelivery.backoff.ms": "0"}}
+    scene.run(configs.alter(scene.client, configs.ConfigOwnerType.GROUP, at_once))
     scene.share_from(0)
     scene.write(5)
     scene.fall_behind()

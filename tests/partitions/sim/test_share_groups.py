@@ -68,7 +68,7 @@ def test_offsets_are_set_in_a_new_cluster(seed: int) -> None:
 
 def first_offset_on_a_leader_that_is_behind() -> int:
     """The group's `earliest` is acknowledged, and not in the leader's image for a second."""
-    cluster = SimCluster(1, voters=(1,))
+    cluster = SimCluster(1, voters=(1,), settings={"unsafe.kafka.defaults": "true"})
     system = SimSystem(cluster, 0)
     cluster.start()
 

@@ -190,7 +190,7 @@ async def _row(
     expired = sum(min(each.expired, partitions[at].first) for at, each in said.items())
     before = await counter.count({at: range(x.first, x.start) for at, x in partitions.items()})
     passed = sum(each.first for each in partitions.values()) + sum(before.values())
-    may_pause = left and settings.get("share.redelivery.backoff.ms", "0") != "0"
+    may_pause = left and group.positions and settings.get("share.redelivery.backoff.ms", "0") != "0"
     own = [
         delay_topic
         for delay_topic in delay_topics

@@ -175,6 +175,12 @@ def test_access_that_may_be_gone_is_a_notice(later, kind):
 RESET = "quorate group reset-offsets g --topic t:{} --to-earliest --execute"
 EARLIEST = "quorate config set share.auto.offset.reset=earliest --group g"
 BOTH = [OFFSET, replace(OFFSET, partition=1)]
+FROM_END = replace(GROUP, is_share=True, settings={"share.auto.offset.reset": "latest"})
+
+
+def test_a_new_share_group_skips_nothing_by_default():
+    later = replace(BEFORE, groups=[replace(GROUP, is_share=True)])
+    assert not compared(later, replace(BEFORE, groups=[]))
 
 
 @pytest.mark.parametrize(
@@ -183,7 +189,7 @@ BOTH = [OFFSET, replace(OFFSET, partition=1)]
         ({"groups": []}, GROUP, False, [RESET.format(0)]),
         ({"groups": [], "left_out": ["t"]}, GROUP, True, [RESET.format(0)]),
         ({"groups": [], "denied": ["groups"]}, GROUP, True, [RESET.format(0)]),
-        ({"groups": []}, replace(GROUP, is_share=True), True, [EARLIEST]),
+        ({"groups": [replace(FROM_END, offsets=[])]}, FROM_END, True, [EARLIEST]),
         ({}, replace(GROUP, offsets=BOTH), True, [RESET.format(1)]),
         ({}, replace(GROUP, is_share=True), True, ["quorate group delete g", EARLIEST]),
         (

@@ -49,6 +49,7 @@ T0 = TopicPartition("t", 0)
 GROUP = configs.ConfigOwnerType.GROUP
 SHARE = GroupProtocol.SHARE
 EARLIEST = {"share.auto.offset.reset": "earliest"}
+LATEST = {"share.auto.offset.reset": "latest"}
 
 
 async def moment(site):
@@ -97,6 +98,7 @@ DIFFERENCES = {
 @pytest.mark.parametrize("words", NOTICES | DIFFERENCES)
 def test_a_change_between_two_points_is_reported_with_both_times(words):
     async def story(site):
+        await configs.alter(site.old, GROUP, {"q": LATEST, "s": LATEST})
         await site.topic("t")
         await site.topic("other")
         await site.write("t", b"a", b"b")

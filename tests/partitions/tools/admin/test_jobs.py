@@ -211,7 +211,7 @@ def test_a_queue_that_is_created_again_has_no_former_backoff(shop):
     shop.run(shop.client.network.sleep(0.2))
     assert "keeps its settings share.isolation" in shop.quorate("queue", "create", "jobs").err
     shop.run(shop.client.network.sleep(0.2))
-    assert own() == ["0", "900000"]
+    assert own() == ["1000", "900000"]
 
 
 def test_a_resumed_replay_outlasts_a_leader_that_alone_had_its_batch(shop, monkeypatch):

@@ -65,6 +65,7 @@ class Shop:
         own = {
             DEAD_LETTER_SETTING: DEAD,
             "share.auto.offset.reset": "earliest",
+            "share.redelivery.backoff.ms": "0",
             COPIES: "true",
         }
         self.set(name, own, configs.ConfigOwnerType.GROUP)

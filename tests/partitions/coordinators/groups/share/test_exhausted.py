@@ -106,6 +106,6 @@ def test_health_names_the_group_while_other_records_go_on():
     assert warning[0] is HealthCause.SHARE_GROUP_FAILING
     assert f"share group {GROUP} keeps retrying records of t-0: 1 have" in warning[1]
     services.reactor.advance(2 * RETRY_US)
-    assert member.fetch() == [(0, 0, 2)]
+    assert member.fetch() == [(0, 0)]
     member.fetch((0, 0, AcknowledgeType.ACCEPT), wait=0)
     assert warnings() == []
