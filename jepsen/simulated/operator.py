@@ -30,6 +30,7 @@ from metadata.cluster.decisions.balance import (
     balance,
     evacuate,
 )
+from metadata.cluster.feature_levels import ARRIVALS
 from metadata.cluster.image import MetadataImage, Partition
 from metadata.cluster.records import OperationKind
 from metadata.settings.delays import DELAY_TARGET
@@ -458,6 +459,8 @@ class _Operators:
         name = self._random.choice((TOPIC, *self._own()))
         values = self._change(TOPIC_CHOICES if name == TOPIC else LOSSY_CHOICES)
         image = self._image
+        if image.feature_level < ARRIVALS:
+            values.pop("retention.basis", None)
         may_be_tiered = not image.topic(name) or "remote.storage.enable" in image.topic_config(name)
         if name == TOPIC and may_be_tiered:
             values.pop("segment.bytes", None)  # A run is too short to upload a larger segment.
