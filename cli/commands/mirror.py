@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.commands.backup.options import rate_option
+from cli.commands.backup.options import rate_option, unprotected_option
 from cli.input.addresses import AddressText
 from cli.input.paths import UserPath
 from cli.input.values import Seconds
@@ -125,6 +125,7 @@ def pair_options(command: Command) -> Command:
 @click.option(
     "--metrics", type=AddressText(port=9645), help="Serve /metrics at this address, without TLS."
 )
+@unprotected_option
 @rate_option
 @output_option
 @pair_options
@@ -133,6 +134,7 @@ def run(
     replication_factor: int | None,
     acting: tuple[str, ...],
     metrics: Address | None,
+    allow_unprotected: bool,
     rate: int | None,
     output: str,
     pair: Pair,
@@ -158,6 +160,7 @@ def run(
             replication_factor=replication_factor,
             acting=acting,
             bytes_per_second=rate,
+            allows_unprotected=allow_unprotected,
             metrics=metrics,
             on_cycle=emit_json if output == "json" else partial(_show_changes, []),
             on_notice=lambda text: note(f"quorate: {text}"),
@@ -221,12 +224,19 @@ def _tell(sentences: Sequence[str], output: str, *, shows_all: bool = False) -> 
     help="If the source did not report which records a delay topic has delivered, let it deliver "
     "all of them again.",
 )
+@unprotected_option
 @click.option("--dry-run", is_flag=True, help="Only compare the two clusters, and open nothing.")
 @wait_option("How long to wait for the source's clients to stop.")
 @output_option
 @pair_options
 def promote(
-    force: bool, redeliver: bool, dry_run: bool, wait_s: float, output: str, pair: Pair
+    force: bool,
+    redeliver: bool,
+    allow_unprotected: bool,
+    dry_run: bool,
+    wait_s: float,
+    output: str,
+    pair: Pair,
 ) -> None:
     """Finish mirroring, and open the mirrored topics for producers. This cannot be undone.
 
@@ -248,7 +258,13 @@ def promote(
         raise Invalid("give the source's address with --from", "if it is lost, use --force")
     done = running.run(
         partial(
-            mirrors.promote, pair, wait_s=wait_s, force=force, dry_run=dry_run, redelivers=redeliver
+            mirrors.promote,
+            pair,
+            wait_s=wait_s,
+            force=force,
+            dry_run=dry_run,
+            redelivers=redeliver,
+            allows_unprotected=allow_unprotected,
         )
     )
     rows = [

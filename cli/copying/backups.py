@@ -363,7 +363,7 @@ async def restore(
         await running.beside(work.prepare(), running.tell_progress(work.phase.sentence))
         on_prepared()
         snapshot = None if store.is_left_out else work.store
-        writing = _write(work, BrokersStore(client, store), snapshot, dry_run=dry_run)
+        writing = _write(work, BrokersStore(client, store), snapshot, options, dry_run=dry_run)
         faults = await running.beside(writing, running.tell_progress(work.copier.sentence))
     description, is_cut = work.written, work.plan.is_cut
     advised = [each.for_cluster(cluster_options) for each in work.findings]
@@ -401,7 +401,12 @@ async def restore(
 
 
 async def _write(
-    work: BackupRestore, store: BrokersStore, snapshot: bytes | None, *, dry_run: bool
+    work: BackupRestore,
+    store: BrokersStore,
+    snapshot: bytes | None,
+    options: RestoreOptions,
+    *,
+    dry_run: bool,
 ) -> list[CopyFault]:
     """Carry out a prepared restore, with the key-value store's `snapshot`, and return its
     faults."""
@@ -413,6 +418,8 @@ async def _write(
         if not work.is_opening:
             work.phase.begin("checking the key-value store")
             await store.check()
+            if not options.allows_unprotected:
+                await store.check_protection(snapshot, needs_login=work.store_needs_login)
         when = iso(work.description.taken_ms)
         work.reported.append(notice(FindingKind.STORE_RESTORED, time=when))
     if dry_run:

@@ -73,6 +73,7 @@ async def follow(
     replication_factor: int | None,
     acting: Collection[str],
     bytes_per_second: int | None,
+    allows_unprotected: bool,
     metrics: Address | None,
     on_cycle: Callable[[Document], None],
     on_notice: Callable[[str], None],
@@ -95,6 +96,7 @@ async def follow(
             replication_factor=replication_factor,
             acting=acting,
             bytes_per_second=bytes_per_second,
+            allows_unprotected=allows_unprotected,
         )
         told: dict[str, float] = {}
 
@@ -185,7 +187,13 @@ async def compare(pair: Pair) -> tuple[MirrorStatus, list[str]]:
 
 
 async def promote(
-    pair: Pair, *, wait_s: float, force: bool, dry_run: bool, redelivers: bool = False
+    pair: Pair,
+    *,
+    wait_s: float,
+    force: bool,
+    dry_run: bool,
+    redelivers: bool = False,
+    allows_unprotected: bool = False,
 ) -> PromotionOutcome:
     """End the mirroring of the selected topics and open them to producers, printing meanwhile the
     present step and what is being waited for.
@@ -194,6 +202,12 @@ async def promote(
     does not, and `dry_run` only compares.
     """
     with pair.clients() as (source, target):
-        promotion = Promotion(source, target, pair.wanted, redelivers=redelivers)
+        promotion = Promotion(
+            source,
+            target,
+            pair.wanted,
+            redelivers=redelivers,
+            allows_unprotected=allows_unprotected,
+        )
         progress = running.tell_progress(promotion.sentence)
         return await running.beside(promotion.run(wait_s, force=force, dry_run=dry_run), progress)

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple, TypeVar
 import trio
 
 from metadata.settings.tiering.url import InputNames, ObjectStoreUrl, parse_url, plain_endpoint
+from partitions.copy.backup import layout
 from partitions.object_stores.backend import ObjectStoreBackend
 from partitions.object_stores.folder import Folder
 from partitions.object_stores.seam import (
@@ -67,8 +68,8 @@ class BackupLocation(NamedTuple):
 def open_objects(location: BackupLocation, *, creates: bool = False) -> ThreadedObjects:
     """Open the object store, without sending a request.
 
-    With `creates`, a missing folder is made if its parent exists. Raises Invalid and
-    PreconditionFailed.
+    With `creates`, a missing folder is made if its parent exists, and what an earlier release has
+    left readable there is closed to other users. Raises Invalid and PreconditionFailed.
     """
     url = location.parsed()
     try:
@@ -80,7 +81,10 @@ def open_objects(location: BackupLocation, *, creates: bool = False) -> Threaded
                 raise PreconditionFailed(reason, "create it, or mount it")
             with suppress(OSError):  # the backend says what is wrong
                 Path(url.path).mkdir(mode=0o700)
-        return ThreadedObjects(Folder(url.path))
+            for name in (layout.RECORDS, layout.FILES, layout.POINTS, layout.CYCLES):
+                with suppress(OSError):  # It may be absent, or on a file system without modes.
+                    Path(url.path, name).chmod(0o700)
+        return ThreadedObjects(Folder(url.path, is_private=True))
     except ObjectStoreError as error:
         raise PreconditionFailed(str(error)) from error
 

@@ -18,7 +18,7 @@ from metadata.store import snapshots
 from metadata.store.errors import LoginRequired, StoreError, Unavailable
 from metadata.store.state.machine import StoreMachine
 from partitions.client import Address, Client, ClientError, configs
-from partitions.copy.backup.files import StoreBackup
+from partitions.copy.backup.files import STORE_USERS_LEFT_OUT, StoreBackup
 from partitions.errors import ErrorCode
 from partitions.tools.errors import Failed, Invalid
 from raftlog.addresses import split
@@ -30,6 +30,7 @@ LISTENER: Final = "store.listener"
 UNCHANGED_S: Final = 300.0
 """A snapshot of the key-value store is reused for this long while the revision is unchanged. Then a
 new one is taken, because users and leases change without a new revision."""
+_NO_USERS: Final = "the backup had no passphrase, so it lacks the store's users"
 _ADVICE: Final = (
     "--store gives its address, QUORATE_META_CACERT and QUORATE_META_USER its TLS and "
     "credentials, and --no-store leaves it out"
@@ -129,7 +130,8 @@ class BrokersStore:
     async def _snapshot(self, store: RemoteStore) -> StoreBackup:
         await store.count(prefix=b"\0")  # the member is up to date after a read
         revision, now_s = (await store.status()).revision, self._client.network.now_s()
-        if revision == self._last[0] and now_s < self._last[1] + UNCHANGED_S:
+        is_same = revision == self._last[0] and now_s < self._last[1] + UNCHANGED_S
+        if is_same and await store.auth_enabled() == self._last[2].is_protected:
             return self._last[2]
         data = await copying.snapshot_of(store)
         try:
@@ -137,10 +139,10 @@ class BrokersStore:
         except ValueError as error:
             raise Unavailable(f"the store's snapshot could not be read back: {error}") from error
         if await store.users() or await store.roles():
-            found = StoreBackup(data, has_credentials=True)
+            found = StoreBackup(data, has_credentials=True, is_protected=saved.auth.enabled)
             if not self._with_users:
-                text = "the users of the key-value store are left out: there is no passphrase"
-                found = StoreBackup(await copying.without_users(saved), omitted=text)
+                data, text = await copying.without_users(saved), STORE_USERS_LEFT_OUT
+                found = found._replace(data=data, has_credentials=False, omitted=text)
         else:
             found = StoreBackup(data if await store.count() or await store.leases() else None)
         self._last = revision, now_s, found
@@ -150,6 +152,20 @@ class BrokersStore:
         """Raise Failed unless the cluster has a reachable key-value store into which a snapshot can
         be loaded."""
         await self._required(lambda store: store.leases())
+
+    async def check_protection(self, data: bytes, *, needs_login: bool) -> None:
+        """Raise Failed if the keys of the snapshot `data` needed a login, and would not after the
+        restore. `needs_login` says so for a snapshot without its users."""
+        saved = read_snapshot(data)
+        if not (needs_login or saved.auth.enabled):
+            return
+        if not await self._required(lambda store: copying.will_need_login(store, saved)):
+            why = "this store has another user root" if saved.auth.enabled else _NO_USERS
+            raise Failed(
+                f"the backup's keys needed a login, and would be open to everybody: {why}",
+                "first enable authentication in this store, and give its root in "
+                "QUORATE_META_USER; or add --no-store, or --allow-unprotected",
+            )
 
     async def load(self, data: bytes, differs: Callable[[str], None]) -> None:
         """Add the contents of a snapshot to the key-value store, and call `differs` for each
@@ -177,15 +193,16 @@ class BrokersStore:
             if not isinstance(error.__cause__, LoginRequired):  # An earlier run has done it.
                 raise
 
-    async def _required(self, work: Callable[[RemoteStore], Awaitable[object]]) -> None:
+    async def _required(self, work: Callable[[RemoteStore], Awaitable[T]]) -> T:
         try:
-            if await self._using(work) is None:
+            if (result := await self._using(work)) is None:
                 raise Failed(
                     "the backup has a key-value store, and these brokers serve none",
                     f"set {LISTENER}, or use --no-store",
                 )
         except StoreError as error:
             raise Failed(f"the key-value store cannot be written: {error}", _ADVICE) from error
+        return result
 
 
 def read_snapshot(data: bytes) -> StoreMachine:

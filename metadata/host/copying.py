@@ -144,6 +144,17 @@ async def enable_auth(store: Store, saved: StoreMachine, differs: Callable[[str]
             differs("the key-value store's authentication stays disabled")
 
 
+async def will_need_login(store: Store, saved: StoreMachine) -> bool:
+    """Return whether `store` will have authentication enabled after `load` and `enable_auth`.
+    Raises StoreError."""
+    if await store.auth_enabled():
+        return True
+    if not saved.auth.enabled:
+        return False
+    root = (await _accounts(store)).get(changes.ROOT)
+    return root is None or _is_copy(root, saved.auth.users[changes.ROOT])
+
+
 async def _accounts(store: Store) -> Mapping[str, StoreAccount]:
     """Read the store's users from a snapshot, because no other request returns password hashes."""
     return snapshots.read(await snapshot_of(store)).auth.users if await store.users() else {}

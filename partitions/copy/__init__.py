@@ -19,6 +19,7 @@ The copier works in *cycles*, and keeps these rules:
   Whatever breaks this chain is reported as a `CopyFault`, which names the offsets.
 - Only the target records how far a copy has got, and writing a chunk twice changes nothing. So a
   copier may crash at any moment.
+- Unless the user allows it, no record is written where it would be more open than in the source.
 - A command succeeds only if a comparison finds that the target has what was requested.
 
 Start reading at `model`, then `copier`.
@@ -31,6 +32,7 @@ Start reading at `model`, then `copier`.
     findings    what a restore reports, as values and as text
     entries     ACLs, quotas, users and settings as uniform keys and values
     in_use      decides which entries must stay, because the target depends on them
+    exposure    decides whether a topic's copy would be more open than its source
     retention   predicts whether retention deletes copied records at once
     pace        limits the bytes per second
     phases      runs the items of a long step concurrently, and has its name and count

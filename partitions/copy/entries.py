@@ -12,11 +12,12 @@ from typing import Final, Generic, NamedTuple, TypeVar
 
 from msgspec import json
 
-from metadata.cluster.acls import AclOperation, AclResourceType
+from metadata.cluster.acls import GROUP_PREFIX, WILDCARD, AclOperation, AclResourceType
 from partitions.copy.model import AclBinding, ClusterDescription, CopiedUser, CopySubject, Quota
 
 T_co = TypeVar("T_co", covariant=True)
 
+EVERYBODY: Final = f"User:{WILDCARD}"
 _RESOURCES: Final = {each.value: each.name.lower() for each in AclResourceType}
 _OPERATIONS: Final = {each.value: each.name for each in AclOperation}
 _ALLOW: Final = 3
@@ -56,10 +57,16 @@ def of_settings(
 
 def of_acls(acls: Iterable[AclBinding]) -> dict[str, ClusterEntry[AclBinding]]:
     """Return ACLs as entries. The whole ACL forms the key, and the value is empty."""
-    return {_key(acl): ClusterEntry(_acl_name(acl), "", acl) for acl in acls}
+    return {_key(acl): ClusterEntry(acl_name(acl), "", acl) for acl in acls}
 
 
-def _acl_name(acl: AclBinding) -> str:
+def may_be_anybody(principal: str) -> bool:
+    """Return whether a principal is everybody, or a group, whose members no cluster knows."""
+    return principal == EVERYBODY or principal.startswith(GROUP_PREFIX)
+
+
+def acl_name(acl: AclBinding) -> str:
+    """Return the words for an ACL in a message."""
     verb = "allows" if acl.permission == _ALLOW else "denies"
     operation = _OPERATIONS.get(acl.operation, f"operation {acl.operation}")
     kind = _RESOURCES.get(acl.resource_type, "resource")

@@ -108,8 +108,8 @@ class FindingKind(Enum):
     BECAME_COMPACTED = f"topic {{subject}}: {_COMPACTED}; to keep the others, {_SEPARATELY}"
 
     # --- access
-    ACL_REVOKED = f"{{subject}} was {{change}} {_BETWEEN}; the restore undoes that"
-    USER_REVOKED = f"{{subject}} was {{change}} {_BETWEEN}; the earlier password works again"
+    ACL_REVOKED = f"{{subject}} was {{change}} {_BETWEEN}; that access stays revoked"
+    USER_REVOKED = f"{{subject}} was {{change}} {_BETWEEN}; the earlier password stays revoked"
     USERS_UNKNOWN = f"users may have lost access {_BETWEEN}; the later one's cannot be read"
 
     # --- what the target has in place of what was saved

@@ -12,24 +12,12 @@ from bisect import bisect_left
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
-from metadata.cluster.acls import (
-    GROUP_PREFIX,
-    WILDCARD,
-    AclPermission,
-    AclResourceType,
-    PatternType,
-)
+from metadata.cluster.acls import WILDCARD, AclPermission, AclResourceType, PatternType
 from partitions.copy import entries
-from partitions.copy.entries import ClusterEntry, Made
+from partitions.copy.entries import ClusterEntry, Made, may_be_anybody
 from partitions.copy.model import AclBinding, CopiedUser, CopySubject, Quota
 
-_EVERYBODY: Final = f"User:{WILDCARD}"
 _SETTINGS: Final = (CopySubject.SETTING, CopySubject.GROUP_SETTING, CopySubject.QUOTA)
-
-
-def _may_be_anybody(principal: str) -> bool:
-    """Return whether a principal is everybody, or a group, whose members no cluster knows."""
-    return principal == _EVERYBODY or principal.startswith(GROUP_PREFIX)
 
 
 class InUse:
@@ -57,7 +45,7 @@ class InUse:
         matching = [(acl, topic) for acl in acls if (topic := self._matched_by(acl))]
         self._principals = {acl.principal: topic for acl, topic in matching}
         """Maps each principal that an ACL of a promoted topic names to one such topic."""
-        wide = [(acl, topic) for acl, topic in matching if _may_be_anybody(acl.principal)]
+        wide = [(acl, topic) for acl, topic in matching if may_be_anybody(acl.principal)]
         self._for_all = next((topic for _, topic in wide), None)
         """A promoted topic with an ACL that may apply to any user, or None."""
         allowed = (topic for acl, topic in wide if acl.permission == AclPermission.ALLOW)
@@ -104,7 +92,7 @@ class InUse:
             case AclBinding() if not is_present and thing.permission == AclPermission.ALLOW:
                 return None
             case AclBinding():  # Clients also need their groups and transactional ids.
-                if _may_be_anybody(thing.principal) and self._principals:
+                if may_be_anybody(thing.principal) and self._principals:
                     return any_topic
                 return self._principals.get(thing.principal) or self._for_all
             case CopiedUser() if is_new:

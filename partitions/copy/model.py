@@ -38,6 +38,10 @@ class Exists(CopyRefused):
     """The target cluster already has a topic with the name of one that is to be copied."""
 
 
+class Unprotected(CopyRefused):
+    """The copy would be open to somebody whom the source keeps out."""
+
+
 class BackupMissing(CopyRefused):
     """The requested backup does not exist, or a requested topic is not in the backup or mirror."""
 
@@ -268,6 +272,8 @@ class ClusterDescription(Struct, frozen=True, kw_only=True):
     topics: list[SourceTopic]
     groups: list[CopiedGroup] = []
     acls: list[AclBinding] = field(default_factory=list, name="rules")
+    has_authorizer: bool = False
+    """Whether the cluster enforces ACLs. Earlier releases did not store it."""
     quotas: list[Quota] = []
     settings: dict[str, str] = {}
     """The cluster-wide dynamic broker settings."""

@@ -59,9 +59,11 @@ class _Scan(NamedTuple):
 
 
 class Folder:
-    """Implements `ObjectStoreBackend` with files below a root folder, which must exist."""
+    """Implements `ObjectStoreBackend` with files below a root folder, which must exist. With
+    `is_private`, only their owner may use the files and directories that it creates."""
 
-    def __init__(self, root: str, *, sync: bool = True) -> None:
+    def __init__(self, root: str, *, sync: bool = True, is_private: bool = False) -> None:
+        self._mode = 0o700 if is_private else 0o777
         self._root = Path(root)
         self._scans: dict[str, _Scan] = {}
         with self._errors():
@@ -105,8 +107,8 @@ class Folder:
             try:
                 for above in reversed(Path(name).parents[:-1]):
                     with suppress(FileExistsError):
-                        (self._root / above).mkdir()
-                (self._root / name).touch(exist_ok=False)
+                        (self._root / above).mkdir(self._mode)
+                (self._root / name).touch(self._mode & 0o666, exist_ok=False)
             except FileNotFoundError:
                 if not left:
                     raise

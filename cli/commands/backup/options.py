@@ -105,6 +105,16 @@ def store_options(command: Command) -> Command:
     return passed_as("store", access, options, command)
 
 
+def unprotected_option(command: Command) -> Command:
+    """Add `--allow-unprotected`."""
+    return click.option(
+        "--allow-unprotected",
+        is_flag=True,
+        help="Copy even what would be open here to clients that the source keeps out, such as into "
+        "a cluster without an authorizer.",
+    )(command)
+
+
 def rate_option(command: Command) -> Command:
     """Add `--rate`, passed on as `rate`: bytes per second, or None."""
     return click.option(

@@ -13,6 +13,7 @@ from cli.commands.backup.options import (
     passphrase_option,
     rate_option,
     store_options,
+    unprotected_option,
 )
 from cli.input.connection_options import same_cluster_options
 from cli.input.values import MomentType
@@ -108,6 +109,7 @@ COLUMNS = {
     help="If the backup does not say which records a delay topic has delivered, let it deliver "
     "all of them again.",
 )
+@unprotected_option
 @click.option("--dry-run", is_flag=True, help="Only show the plan.")
 @passphrase_option
 @store_options
@@ -125,6 +127,7 @@ def restore(
     without_credentials: bool,
     skip_damaged: bool,
     redeliver: bool,
+    allow_unprotected: bool,
     dry_run: bool,
     passphrase: str | None,
     store: StoreAccess,
@@ -160,6 +163,7 @@ def restore(
         without_credentials=without_credentials,
         bytes_per_second=rate,
         redelivers=redeliver,
+        allows_unprotected=allow_unprotected,
     )
     work = partial(backups.restore, location, target, choice=choice, options=options, store=store)
     cluster_options = same_cluster_options(click.get_current_context(), target.servers)

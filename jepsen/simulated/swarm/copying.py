@@ -178,6 +178,7 @@ class Mirroring(Copying):
         await self._fill(TAKEN)
         self._is_in_use = self._source.seed % 2 == 1
         self._stopped: set[str] = set()
+        self._allows_unprotected = False
         if self._is_in_use:
             await self._new.create_topic(TAKEN, 1, 1)
 
@@ -192,7 +193,9 @@ class Mirroring(Copying):
     async def _copy(self, command: SimCommand, topics: Sequence[str] = ()) -> bool:
         command.clock_error_ms = self._random.choice(CLOCK_ERRORS_MS)
         clients = command.client(self._source), command.client(self._target)
-        done = await Mirror(*clients, wanted=TopicSelection(topics), replication_factor=1).cycle()
+        wanted, allows = TopicSelection(topics), self._allows_unprotected
+        mirror = Mirror(*clients, wanted=wanted, replication_factor=1, allows_unprotected=allows)
+        done = await mirror.cycle()
         command.world.note(command.address, "mirror", done.faults)
         self._stopped = {fault.topic for fault in done.faults}
         return done.is_finished
@@ -219,6 +222,8 @@ class Mirroring(Copying):
         await copied_state.compare_access(self._old, self._new, self._findings)
 
         before = await promoted_side.state_of(self._new, [READ], READ, GROUP)
+        # The promoted topic keeps a replaced password, whose ACL may match the other topics too.
+        self._allows_unprotected = True
         await promoted_side.furnish(self._old, READ, self._random)
         await copied_state.change_access(self._old, self._random)
         await self._mirror()
@@ -237,7 +242,8 @@ class Mirroring(Copying):
             return True
         command.clock_error_ms = self._random.choice(CLOCK_ERRORS_MS)
         clients = command.client(self._source), command.client(self._target)
-        outcome = await Promotion(*clients, TopicSelection(names)).run(5)
+        allows = self._allows_unprotected
+        outcome = await Promotion(*clients, TopicSelection(names), allows_unprotected=allows).run(5)
         obstacles[:] = outcome.obstacles
         return outcome.is_open
 

@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final
 
+from msgspec.structs import replace
+
 from metadata.cluster.acls import AclPermission
 from metadata.input.dates import iso
 from metadata.settings import TOPIC_CONFIGS
@@ -127,6 +129,19 @@ def of_cluster(before: ClusterDescription, after: ClusterDescription) -> Iterato
                 values = " to ".join(each[key].value for each in (old, new) if key in each)
                 change = f"{change} ({values})"
             yield notice(kind, name, change=change)
+
+
+def without_revoked(before: ClusterDescription, after: ClusterDescription) -> ClusterDescription:
+    """Return `before` without the access that `after` has taken away: the ALLOWs and users that are
+    gone, the passwords that were replaced, and what new DENYs forbid."""
+    acls, users, unseen = before.acls, before.users, {*before.unseen, *after.unseen}
+    if CopySubject.ACL not in unseen:
+        denials = {acl for acl in (*acls, *after.acls) if acl.permission != AclPermission.ALLOW}
+        acls = sorted(denials | ({*acls} & {*after.acls}))
+    if CopySubject.USER not in unseen:
+        names = {each.user for each in users}
+        users = [each for each in after.users if each.user in names]
+    return replace(before, acls=acls, users=users)
 
 
 # --- topics

@@ -8,6 +8,7 @@ from hashlib import sha256
 from typing import Final, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from partitions.copy.backup import layout
 from partitions.copy.backup.encryption import Passphrase
@@ -19,6 +20,11 @@ USERS: Final = "users"
 STORE: Final = "store"
 """USERS names a backup's file of SCRAM credentials, and STORE its snapshot of the key-value store.
 Both are keys in `RecoveryPoint.files`."""
+STORE_USERS_LEFT_OUT: Final = (
+    "the users of the key-value store are left out: there is no passphrase"
+)
+"""In the points of earlier releases, only this message shows that the store may have been
+protected. So it must not change."""
 
 
 class StoreBackup(NamedTuple):
@@ -31,6 +37,8 @@ class StoreBackup(NamedTuple):
     has_failed: bool = False
     """The key-value store could not be read, so the recovery point keeps the previous point's
     snapshot."""
+    is_protected: bool = False
+    """The key-value store has authentication enabled."""
 
 
 ReadStore = Callable[[], Awaitable[StoreBackup]]
@@ -79,6 +87,9 @@ class FileWriter:
                 files[name] = old
             elif data is not None:
                 files[name] = await self._put(number, name, data, is_secret=is_secret)
+            if name in files and data is not None:
+                if name == STORE:
+                    files[name] = replace(files[name], is_protected=store.is_protected)
                 self._last[name] = digest, files[name]
         return files
 

@@ -75,12 +75,15 @@ class PartitionCopy(Struct, frozen=True, array_like=True):
     last_batch: tuple[int, int] | None = None
 
 
-class BackupFile(Struct, frozen=True):
+class BackupFile(Struct, frozen=True, omit_defaults=True):
     """Refers to a stored object that holds the SCRAM users or a snapshot of the key-value store."""
 
     key: str
     size: int
     is_encrypted: bool
+    is_protected: bool | None = None
+    """Whether the key-value store had authentication enabled, which a snapshot without its users
+    does not show. It is None for the users, and in the points of earlier releases."""
 
 
 class Deleted(Struct, frozen=True):

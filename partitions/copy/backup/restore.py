@@ -12,6 +12,8 @@ from typing import Final, TypeVar
 import msgspec
 from msgspec.structs import astuple, replace
 
+from metadata.cluster.acls import Acl
+from metadata.cluster.decisions.acls import acl_fault
 from metadata.input.dates import iso
 from metadata.settings import broker_definition, topic_definition
 from metadata.settings.delays import DELAY_TARGET
@@ -22,7 +24,7 @@ from partitions.copy import entries, refusals
 from partitions.copy.backup import changes, clients, layout, older_copies, own_credentials
 from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.expiry import deletes_at_once
-from partitions.copy.backup.files import STORE, USERS
+from partitions.copy.backup.files import STORE, STORE_USERS_LEFT_OUT, USERS
 from partitions.copy.backup.history import RecoveryPoints, index_at, point_keys
 from partitions.copy.backup.layout import RecoveryPoint
 from partitions.copy.backup.packed import PackedList
@@ -34,7 +36,14 @@ from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.saved_schemas import SavedSchemas, added_later
 from partitions.copy.backup.source import BackupSource
 from partitions.copy.backup.writer import cluster_id_of
-from partitions.copy.cluster import copy_states, delay_topics, registry_topic, schemas, settings
+from partitions.copy.cluster import (
+    copy_states,
+    delay_topics,
+    protection,
+    registry_topic,
+    schemas,
+    settings,
+)
 from partitions.copy.cluster.describing import Entries
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.comparison import CopyComparison, CopyVerdict
@@ -60,6 +69,7 @@ from partitions.copy.model import (
     CopyUnavailable,
     Exists,
     SourceTopic,
+    Unprotected,
 )
 from partitions.copy.phases import Phase
 from partitions.copy.retention import KEEP_EVERYTHING, config_of
@@ -87,6 +97,8 @@ class RestoreOptions:
     redelivers: bool = False
     """If this is set, delay topics whose state is not in the backup deliver all their records
     again."""
+    allows_unprotected: bool = False
+    """If this is set, records and keys are restored even if they are more open in the target."""
     credentials: tuple[str, str] | None = field(default=None, repr=False)
     """The user and the password with which the client authenticates."""
     matching: clients.Matching | None = None
@@ -233,6 +245,8 @@ class BackupRestore:
             await self._plan_schemas(topics, whole=own)
         if not choice.topics:
             await self._read_files()
+        if not self._options.allows_unprotected:
+            await self._check_protection()
         await self._try_topics(present, defaults, brokers)
         source = BackupSource(
             self._repository,
@@ -356,6 +370,7 @@ class BackupRestore:
             replication_factor=options.replication_factor,
             acting={*options.acting, *options.settings},
             restore=copy_states.RestoreScope(point_ms, choice.time_ms, choice.all_records),
+            allows_unprotected=options.allows_unprotected,
             phase=self.phase,
         )
 
@@ -501,13 +516,32 @@ class BackupRestore:
             if topic.name in causes:
                 raise CopyRefused(f"{topic.name}: {causes[topic.name].text}")
 
-    # --- credentials and the store
+    # --- ACLs, credentials and the store
+
+    async def _check_protection(self) -> None:
+        """Raise Unprotected if a topic would be more open than in the recovery points around the
+        time. Single topics come without ACLs, so the cluster must have them already."""
+        points: dict[int, tuple[ClusterDescription, dict[str, str]]] = {}
+        for topic in self._closed:
+            source = self.plan.sources[topic.id]
+            for point in (source.settings_from, source.latest):
+                names = points.setdefault(point.index, (point.description, {}))[1]
+                names[topic.name] = source.topic.name
+        added = [acl for acl in self.description.acls if not acl_fault(Acl(*astuple(acl)))]
+        for saved, names in points.values():
+            if not protection.has_authorizer(saved):
+                continue
+            await protection.require_authorizer(self._client)
+            acls = protection.acls_by_topic(saved, names.values())
+            topics = {new: acls[old] for new, old in names.items()}
+            found = await protection.exposed_by_restore(self._client, topics, added)
+            for name, why in found.items():
+                raise Unprotected(f"topic {name} cannot be restored, because {why}")
 
     async def _read_files(self) -> None:
         self.store = await self._file(STORE, "the key-value store, which has users, is")
         data = await self._file(USERS, "the users are")
         plan, saved = self.plan, msgspec.json.decode(data or b"[]", type=list[CopiedUser])
-        self.description = replace(self.description, users=await self._with_own_credentials(saved))
         if plan.points.after:
             later = await self._users_of(plan.points.after) if saved else []
             before = replace(plan.points.base.description, users=saved)
@@ -515,6 +549,17 @@ class BackupRestore:
             unknown = [notice(FindingKind.USERS_UNKNOWN)] if later is None else []
             found = [*changes.of_cluster(before, after), *unknown]
             self.reported += changes.between(before, after, found)
+            allowed = changes.without_revoked(before, after)
+            self.description, saved = replace(self.description, acls=allowed.acls), allowed.users
+        self.description = replace(self.description, users=await self._with_own_credentials(saved))
+
+    @property
+    def store_needs_login(self) -> bool:
+        """Return whether the saved key-value store had authentication enabled, or may have had."""
+        base = self.plan.points.base
+        if (is_protected := base.files[STORE].is_protected) is None:
+            return STORE_USERS_LEFT_OUT in base.description.omitted
+        return is_protected
 
     async def _users_of(self, point: RecoveryPoint) -> list[CopiedUser] | None:
         """Return the users of a point that is not restored, or None if they cannot be read."""

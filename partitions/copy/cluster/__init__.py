@@ -6,6 +6,7 @@ current_broker  chooses the broker that is read, and doubts one that may be out 
 creating        creates the copies of topics, many in each request
 settings        decides which settings a target gets
 state           writes settings, ACLs, quotas and users
+protection      finds the topics that are more open in the target than in the source
 groups          writes the offsets of consumer and share groups
 journal         records in the target what a mirror has written there
 delay_topics    copies the delivery state of delay topics

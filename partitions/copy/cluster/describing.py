@@ -201,6 +201,7 @@ async def with_entries(
         found,
         groups=[groups[name] for name in sorted(groups)],
         acls=read[CopySubject.ACL] or [],
+        has_authorizer=read[CopySubject.ACL] is not None or NO_ACLS in omitted,
         quotas=read[CopySubject.QUOTA] or [],
         settings={key: value for key, value in settings.items() if value is not None},
         users=read[CopySubject.USER] or [],

@@ -128,7 +128,8 @@ class SecurityWriter:
             self._validate_acls(changes, len(present))
             return
         stored, refused = {each.thing for each in present}, []
-        for some in pages(changes):
+        # DENYs go first, so that no ALLOW is ever in force without its exceptions.
+        for some in pages(sorted(changes, key=lambda e: e.thing.permission != AclPermission.DENY)):
             creation = create_request([Acl(*astuple(each.thing)) for each in some])
             results = (await self._send(creation)).results
             for (name, _, acl), result in zip(some, results, strict=True):

@@ -334,7 +334,7 @@ class StateWriter:
 
     # --- security
 
-    async def security(self, source: ClusterDescription) -> None:
+    async def security(self, source: ClusterDescription, *, with_quotas: bool = True) -> None:
         """Write the source's users, quotas and ACLs."""
         client = self._client
         present_acls: dict[str, AclEntry] = {}
@@ -360,9 +360,10 @@ class StateWriter:
         wanted_users = entries.of_users(source.users)
         work = self._reconcile(source, CopySubject.USER, wanted_users, read_users, writer.users)
         await self.attempt(refusals.WHOLE[CopySubject.USER], work)
-        quotas = entries.of_quotas(source.quotas)
-        work = self._reconcile(source, CopySubject.QUOTA, quotas, read_quotas, writer.quotas)
-        await self.attempt(refusals.WHOLE[CopySubject.QUOTA], work)
+        if with_quotas:
+            quotas = entries.of_quotas(source.quotas)
+            work = self._reconcile(source, CopySubject.QUOTA, quotas, read_quotas, writer.quotas)
+            await self.attempt(refusals.WHOLE[CopySubject.QUOTA], work)
         acls = entries.of_acls(source.acls)
         work = self._reconcile(source, CopySubject.ACL, acls, read_acls, write_acls)
         await self.attempt(refusals.WHOLE[CopySubject.ACL], work)

@@ -31,7 +31,14 @@ from partitions.client import (
 from partitions.client.configs import ConfigOwnerType
 from partitions.copy import refusals
 from partitions.copy.batches import read_chunk
-from partitions.copy.cluster import copy_states, creating, delay_topics, describing, settings
+from partitions.copy.cluster import (
+    copy_states,
+    creating,
+    delay_topics,
+    describing,
+    protection,
+    settings,
+)
 from partitions.copy.cluster.copy_states import CopyState, RestoreScope
 from partitions.copy.cluster.current_broker import latest_metadata
 from partitions.copy.cluster.groups import GroupWriter, Offsets
@@ -66,6 +73,9 @@ CALL_BYTES = threshold(8 * 1024 * 1024, tiny=(2000,))
 RECHECK_S: Final = 10.0
 """A copier verifies its cached view of the target cluster again this many seconds after the end
 of the cycle that last did so."""
+ACL_LAG_S: Final = (0.1, 0.4, 1.5)
+"""The pauses after which a topic that seems too open is checked again, because the broker that was
+asked may not have applied the latest ACLs."""
 _TOO_NEW: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
 
 
@@ -84,6 +94,7 @@ class ClusterTarget:
         acting: Collection[str] = (),
         restore: RestoreScope | None = None,
         in_use: Callable[[ClusterDescription, CopySubject], Awaitable[InUse]] | None = None,
+        allows_unprotected: bool = False,
         phase: Phase | None = None,
     ) -> None:
         """Prepare to mirror or restore into the cluster that `client` is connected to.
@@ -94,7 +105,12 @@ class ClusterTarget:
         - `acting` names the settings that are copied although they have side effects.
         - `restore` has a restore's arguments. They are stored in each topic's setting
           `import.source`, so that different restores of one topic are told apart.
+        - With `allows_unprotected`, records are copied even if they are more open here.
         """
+        self.exposed: dict[str, str] = {}
+        """Why each topic that is held back would be more open here than in the source, by name."""
+        self._allows_unprotected = allows_unprotected
+        self._journal = journal
         self.differences: dict[str, CopyFinding] = {}
         """Each way in which the target differs from the source, by its message."""
         self.phase = phase or Phase()
@@ -205,10 +221,12 @@ class ClusterTarget:
         create or update the topics, and set `positions` from the end offsets that they already
         have.
 
-        Returns, by source topic id, the reason for each topic that cannot be written.
+        Returns, by source topic id, the reason for each topic that cannot be written. Raises
+        Unprotected if the source enforces ACLs and the target does not.
         """
         self.phase.begin("reading the target's topics")
         await imports.require(self._client)
+        await self._require_authorizer(source)
         present = await self.existing()
         if not source.is_doubted:
             await self._write_cluster_settings(source, present)
@@ -244,7 +262,37 @@ class ClusterTarget:
         for topic_id, error in (await self._find(positions)).items():
             topic = self._topics.pop(topic_id)
             refused[topic_id] = self._refused(topic, f"it cannot be written: {error}")
-        return refused
+        return refused | await self._hold_back_exposed(source)
+
+    async def _require_authorizer(self, source: ClusterDescription) -> None:
+        if protection.has_authorizer(source) and not self._allows_unprotected:
+            await protection.require_authorizer(self._client)
+
+    async def _hold_back_exposed(self, source: ClusterDescription) -> dict[str, CopyFaultCause]:
+        """Return a cause for each topic that is more open here than in the source, by id, and leave
+        it out of this cycle. Users and ACLs normally follow the records, but come first if that may
+        close a topic."""
+        names = [topic.name for topic in self._topics.values()]
+        found = await protection.exposed(self._client, source, names, self._journal)
+        if found and not source.is_doubted:
+            source = await self._with_fresh_entries(source)
+            await self.state.security(source, with_quotas=False)
+            if self._allows_unprotected:
+                return {}
+            for pause_s in (0, *ACL_LAG_S):
+                await self._client.network.sleep(pause_s)
+                found = await protection.exposed(self._client, source, names, self._journal)
+                if found.keys() <= self.exposed.keys():
+                    break
+        self.exposed = {} if self._allows_unprotected else found
+        held = [topic for topic in self._topics.values() if topic.name in self.exposed]
+        for topic in held:
+            del self._topics[topic.id]
+        return {t.id: self._refused(t, f"it is not copied, because {found[t.name]}") for t in held}
+
+    async def _with_fresh_entries(self, source: ClusterDescription) -> ClusterDescription:
+        """Return `source`. A mirror overrides this, because its source may have changed."""
+        return source
 
     async def _write_cluster_settings(
         self,

@@ -52,6 +52,7 @@ from partitions.copy.model import (
     SourcePartition,
     SourceTopic,
     TopicSelection,
+    Unprotected,
 )
 from partitions.copy.phases import Phase, for_each
 from partitions.copy.retention import counts_from_arrival
@@ -84,6 +85,7 @@ class MirrorTarget(ClusterTarget):
         replication_factor: int | None,
         acting: Collection[str],
         wanted: Callable[[str], bool],
+        allows_unprotected: bool,
         phase: Phase,
     ) -> None:
         """Prepare to mirror the topics that `wanted` accepts into the cluster of `client`. If
@@ -96,6 +98,7 @@ class MirrorTarget(ClusterTarget):
             replication_factor=replication_factor,
             acting=acting,
             in_use=partial(promoted.in_use, client, self.journal),
+            allows_unprotected=allows_unprotected,
             phase=phase,
         )
         self._groups: GroupFollower = GroupFollower(client, self.state, source, self.journal, phase)
@@ -185,7 +188,7 @@ class MirrorTarget(ClusterTarget):
         refused = deleted | await super().begin(replace(source, topics=wanted), positions)
         await self.journal.record(COPIES, {id: [self._ids[id].hex()] for id in self._topics})
         await self._record_first_ends(positions)
-        self._held |= {topic.name for topic in self._topics.values()}
+        self._held |= {*self.exposed, *[topic.name for topic in self._topics.values()]}
         # An open registry gives out its own ids, so no records may follow it.
         open_names -= {source.registry}
         in_the_way = [t for t in source.topics if t.name in open_names and t.id in refused]
@@ -455,14 +458,23 @@ class MirrorTarget(ClusterTarget):
         filled = await imports.sources(self._client, [t.name for t in self._topics.values()])
         self._topics = {id: each for id, each in self._topics.items() if each.name in filled}
         if self._topics or not source.topics:
-            await self.journal.catch_up()
-            if self._client.network.wall_ms() - source.taken_ms > STALE_MS:
-                source = await self._with_latest_entries(source)
+            source = await self._with_fresh_entries(source)
             await super().finish(source, positions, faults)
             await self._groups.remove_deleted(source, self._topics)
             await self._record_times(positions)
             if self._groups.failure is not None:
                 raise self._groups.failure
+
+    async def _with_fresh_entries(self, source: ClusterDescription) -> ClusterDescription:
+        await self.journal.catch_up()
+        if self._client.network.wall_ms() - source.taken_ms > STALE_MS:
+            source = await self._with_latest_entries(source)
+        return source
+
+    def refuse_exposed(self) -> None:
+        """Raise Unprotected if the last cycle has held back a topic."""
+        for name, why in self.exposed.items():
+            raise Unprotected(f"nothing is promoted: topic {name} is not copied, because {why}")
 
     async def stop(self, source: ClusterDescription, topic_id: str, fault: CopyFault) -> None:
         """Stop mirroring a topic permanently, by storing the fault's message in the setting
@@ -486,10 +498,12 @@ class Mirror(Copier):
         replication_factor: int | None = None,
         acting: Collection[str] = (),
         bytes_per_second: int | None = None,
+        allows_unprotected: bool = False,
         phase: Phase | None = None,
     ) -> None:
         """Mirror the topics whose names `wanted` accepts. Settings with side effects, such as the
-        URL of an object store, are only copied if `acting` names them."""
+        URL of an object store, are only copied if `acting` names them. With `allows_unprotected`,
+        records are copied even if they are more open in the target."""
         phase = phase or Phase()
         cluster = ClusterSource(
             source, wanted=wanted, users=True, reads_back_cheaply=True, phase=phase
@@ -501,6 +515,7 @@ class Mirror(Copier):
             replication_factor=replication_factor,
             acting=acting,
             wanted=wanted,
+            allows_unprotected=allows_unprotected,
             phase=phase,
         )
         super().__init__(

@@ -37,9 +37,21 @@ class LastCopy(Mirror):
     """What it leaves behind is lost, which is worse than a record without its schema."""
 
     def __init__(
-        self, source: Client, target: Client, wanted: Callable[[str], bool], phase: Phase
+        self,
+        source: Client,
+        target: Client,
+        wanted: Callable[[str], bool],
+        phase: Phase,
+        *,
+        allows_unprotected: bool = False,
     ) -> None:
-        super().__init__(source.retrying_briefly(BRIEF_RETRY_S), target, wanted=wanted, phase=phase)
+        super().__init__(
+            source.retrying_briefly(BRIEF_RETRY_S),
+            target,
+            wanted=wanted,
+            allows_unprotected=allows_unprotected,
+            phase=phase,
+        )
         self.stall_s = source.timeout_s
         self._patience_s = source.retry.timeout_s
         self._backlog_ends: dict[SourcePartition, int] = {}
@@ -60,6 +72,7 @@ class LastCopy(Mirror):
                 if isinstance(error, ClientError) and not error.retriable:
                     raise
                 done = error
+            self.target.refuse_exposed()
             if self.progress.bytes > bytes_before and self._reached() > reached_before:
                 give_up_s = network.now_s() + self._patience_s
             is_late = network.now_s() + PAUSE_S >= give_up_s

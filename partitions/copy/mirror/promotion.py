@@ -11,7 +11,7 @@ from metadata.settings.consistency import DEAD_LETTERS
 from partitions.client import Client, ClientError, TopicPartition
 from partitions.client.groups import descriptions
 from partitions.copy.batches import read_chunk
-from partitions.copy.cluster import copy_states, delay_topics
+from partitions.copy.cluster import copy_states, delay_topics, protection
 from partitions.copy.cluster.copy_states import CopyState
 from partitions.copy.cluster.describing import (
     BRIEF_RETRY_S,
@@ -38,6 +38,7 @@ from partitions.copy.model import (
     CopyError,
     CopyUnavailable,
     SourceTopic,
+    Unprotected,
     missing_groups_fault,
 )
 from partitions.copy.phases import Phase, for_each
@@ -85,10 +86,14 @@ class Promotion:
         wanted: Callable[[str], bool],
         *,
         redelivers: bool = False,
+        allows_unprotected: bool = False,
     ) -> None:
         """Prepare to end the mirroring of the `wanted` topics, and to open them to producers.
         `source` is None if its address is unknown. With `redelivers`, a delay topic delivers all
-        its records if the mirror could not copy which of them were already delivered."""
+        its records if the mirror could not copy which of them were already delivered. Without
+        `allows_unprotected`, a topic that is more open than in the source refuses even a forced
+        promotion, which would otherwise leak its last records, or lose them."""
+        self._allows_unprotected = allows_unprotected
         self._redelivers = redelivers
         self._description: ClusterDescription | None = None
         self._source = source
@@ -143,7 +148,7 @@ class Promotion:
             else:
                 outcome = await self._wait(self._source, mirrored, wait_s, dry_run)
         except (ClientError, CopyError) as error:
-            if not force:
+            if not force or isinstance(error, Unprotected):
                 raise
             outcome = await self._without_source(names, f"the source cannot be compared: {error}")
         if dry_run or (outcome.obstacles and not force):
@@ -172,7 +177,13 @@ class Promotion:
         if not any(mirrored[name].topic_id in ids for name in names):
             # It may be a new cluster at the source's address, whose ACLs must not be copied.
             return await self._wait(source, mirrored, 0, dry_run=False)
-        self._mirror = mirror = LastCopy(source, self._target, names.__contains__, self._phase)
+        self._mirror = mirror = LastCopy(
+            source,
+            self._target,
+            names.__contains__,
+            self._phase,
+            allows_unprotected=self._allows_unprotected,
+        )
         done = await mirror.run(began_s)
         self._unread = [str(fault) for fault in unread(done) if fault != DOUBT]
         if done.description.is_doubted:
@@ -193,12 +204,19 @@ class Promotion:
             for topic in before.topics
             if topic.name in mirrored and mirrored[topic.name][:2] == (before.cluster_id, topic.id)
         }
-        mirror = Mirror(source, self._target, wanted=names.__contains__, phase=self._phase)
+        mirror = Mirror(
+            source,
+            self._target,
+            wanted=names.__contains__,
+            allows_unprotected=self._allows_unprotected,
+            phase=self._phase,
+        )
         self._mirror = mirror
         while True:
             mirror.target.differences.clear()
             if names and not dry_run:
                 await mirror.cycle()
+                mirror.target.refuse_exposed()
             try:
                 outcome = await self._compare(source, mirror, before, mirrored, names)
             except CopyUnavailable as error:  # The source is doubted, and may recover.
@@ -230,6 +248,8 @@ class Promotion:
             raise CopyUnavailable(DOUBT.text)
         self._description = now.description
         obstacles = await self._obstacles(source, before, now) or mirror.target.doubts()
+        if not self._allows_unprotected:
+            obstacles += await self._exposed(mirror, now.description, names)
         notices = [
             *now.comparison.notices,
             *mirror.target.differences,
@@ -244,6 +264,15 @@ class Promotion:
             compared=now.comparison.counts(),
             is_split=bool(obstacles) and await self._is_split(now),
         )
+
+    async def _exposed(
+        self, mirror: Mirror, there: ClusterDescription, names: Collection[str]
+    ) -> list[str]:
+        """Return an obstacle for each topic that is more open here. A dry run has had no cycle to
+        find these, and access may have been revoked since the last one."""
+        await mirror.target.journal.load(there.cluster_id)
+        found = await protection.exposed(self._target, there, names, mirror.target.journal)
+        return [f"{name}: {why}" for name, why in sorted(found.items())]
 
     async def _wait_for_coordinators(self, source: Client, give_up_s: float) -> None:
         """Raise an error unless all coordinators of the source answer before `give_up_s`, and it is

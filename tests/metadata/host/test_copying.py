@@ -26,6 +26,11 @@ async def test_what_is_missing_is_added_and_nothing_is_overwritten(tmp_path):
     assert not stripped.auth.users and len(list(stripped.keys.rows(b"\0", b""))) == 53
     async with open_store(tmp_path / "new", second) as new:
         await new.put("key/1", "new")
+        assert not await copying.will_need_login(new, stripped)
+        await new.add_user("root", "another")
+        assert not await copying.will_need_login(new, snapshots.read(data))
+        await new.remove_user("root")
+        assert await copying.will_need_login(new, snapshots.read(data))
         differences = []
         await copying.load(new, snapshots.read(data), differences.append)
         assert differences == ["the key-value store keeps other values for 1 of the backup's keys"]
@@ -36,6 +41,7 @@ async def test_what_is_missing_is_added_and_nothing_is_overwritten(tmp_path):
         assert (await new.status()).revision == revision and len({*differences}) == 1
         await copying.enable_auth(new, snapshots.read(data), differences.append)
         assert (await new.get("held")).lease == lease and await new.auth_enabled()
+        assert await copying.will_need_login(new, stripped)
         async with connect(second, user="alice", password="secret") as alice:
             found = [each.value for each in await alice.range(prefix="key/")]
             assert (found.count(b"old"), found.count(b"new")) == (51, 1)

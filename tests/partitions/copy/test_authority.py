@@ -168,7 +168,8 @@ def test_clearing_out_the_source_spares_a_promoted_topic_until_that_is_deleted()
     assert move.state() == ([("app", b"1"), ("new", b"1")], ["t"], MONTH)
     assert (move.setting("t"), move.setting("u"), move.offset()) == (MONTH, DAY, 2)
     assert move.differences() == []
-    done = move.promote()
+    # The deleted user keeps its password for `t`, and could read `u` with it.
+    done = move.run(Promotion(*move.clients(), everything, allows_unprotected=True).run(0))
     assert (done.is_open, done.obstacles) == (True, [])
     assert len([text for text in done.notices if text.endswith("topic t is promoted")]) == 4
     for name in ("t", "u"):

@@ -8,6 +8,7 @@ from partitions import wire
 from partitions.client import CONTROLLER, TopicPartition, offsets, topics
 from partitions.client.groups import descriptions
 from partitions.copy.backup import pruning
+from partitions.copy.backup.restore import RestoreOptions
 from partitions.copy.cluster import describing
 from partitions.copy.comparison import compare
 from partitions.copy.mirror.following import Mirror
@@ -63,7 +64,7 @@ def test_a_backup_keeps_a_topic_that_has_become_hidden(site):
     newest = site.run(repository.point(site.run(repository.newest_points(1))[-1]))
     assert [each.name for each in newest.deleted] == ["seen"]
     site.run(pruning.prune(repository, before_ms=None))
-    site.run(site.restore(topics={"t": None}))
+    site.run(site.restore(topics={"t": None}, options=RestoreOptions(allows_unprotected=True)))
     assert site.run(values(site.new, "t")) == [b"a", b"b"]
     assert site.run(committed(site.new, "g")) == {PLACE: 1}
     site.run(show(site, site.old))

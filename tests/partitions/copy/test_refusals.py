@@ -50,13 +50,15 @@ def site():
         yield Site(settings=ACLS_ON)
 
 
-async def prepared(site, **saved):
+async def prepared(site, options=None, **saved):
     """Return a restore of the topic `t`, whose backup also has what only Kafka would accept."""
     await site.topic("t", 2)
     (topic,) = (await site.backup()).description.topics
     process = site.process()
     client = process.client(site.target)
-    restore = BackupRestore(process.repository, client, RestoreSelection(), RestoreOptions())
+    restore = BackupRestore(
+        process.repository, client, RestoreSelection(), options or RestoreOptions()
+    )
     await restore.prepare()
     long, short = CopiedOffset(topic.id, 0, 0, "x" * 5000), CopiedOffset(topic.id, 1, 0)
     groups = [CopiedGroup("g", offsets=[long, short])] if "users" in saved else []
@@ -122,7 +124,7 @@ def test_a_dry_run_accepts_dead_letters_under_the_prefix_that_it_would_restore(s
 
 def test_the_refusal_of_a_whole_request_is_one_finding():
     site = Site()
-    restore = site.run(prepared(site, acls=GOOD_ACLS))
+    restore = site.run(prepared(site, RestoreOptions(allows_unprotected=True), acls=GOOD_ACLS))
     site.run(restore.copy())
     (text,) = restore.differences
     assert text.startswith("the ACLs: not copied: no authorizer") and restore.written.acls == []

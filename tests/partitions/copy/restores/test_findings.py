@@ -109,6 +109,7 @@ NOT_COMPARED = {
         "denied": "it is a part of `omitted`",
         "missing_groups": "a message about them is a part of `denied`",
         "is_doubted": "a message about it is a part of `denied`",
+        "has_authorizer": "a restore checks the target against both points",
         "unseen": "it says what cannot be compared",
     },
     SourceTopic: {
