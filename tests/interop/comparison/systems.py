@@ -78,6 +78,7 @@ def kafka(directory: Path, nodes: tuple[int, ...] = (1,)) -> Iterator[Address]:
 @contextmanager
 def quorate(directory: Path, nodes: tuple[int, ...] = (1,)) -> Iterator[Address]:
     settings = SETTINGS | KAFKA_SETTINGS | (WITH_THREE if nodes[1:] else {})
+    settings["unsafe.kafka.defaults"] = "true"  # Our own defaults differ on purpose.
     variables = {environment_name(name): value for name, value in settings.items()}
     with patch.dict(os.environ, variables), running(directory, nodes=len(nodes)) as cluster:
         first = cluster.brokers[1].kafka
