@@ -31,8 +31,8 @@ class ExitCode(IntEnum):
     """The brokers respond, but a part of the cluster is unavailable. Only `cluster health` exits
     with this."""
     DIFFERS = 7
-    """A restored backup or a mirrored cluster is as complete as it can be, but its data differs
-    from the source. The command has printed the differences."""
+    """The result lacks something that was asked for, or differs from its source. The command has
+    saved what it could, and has named the rest."""
     INTERRUPTED = 130
     """Ctrl-C has interrupted the command. `dev` and `broker start` run until then, and exit with
     OK."""

@@ -57,7 +57,7 @@ and the command does not fail for it. The texts may change; the kinds do not:
 | `unreachable` | 3 | there is no connection |
 | `timed_out` | 4 | there was no response in time; a change may have been made |
 | `precondition` | 5 | something on this machine is in the way |
-| `differs` | 7 | a copy is complete, but something is not as in its source |
+| `differs` | 7 | the result lacks something that was asked for, or differs from its source |
 | `terminated` | 143 | SIGTERM |
 | `failed` | 1 | anything else, or several kinds at once |
 
@@ -81,9 +81,9 @@ _ENDS = {
     "directory is lost, damaged or formatted differently; a restart does not help",
     ExitCode.UNAVAILABLE: "`cluster health` only: brokers respond, but a part of the cluster is "
     "unavailable",
-    ExitCode.DIFFERS: "`backup restore` or `mirror promote --force` is complete, but something "
-    "that it names is not as in the source; `mirror status` finds that the target lacks more than "
-    "the newest records",
+    ExitCode.DIFFERS: "the result lacks something that was asked for, or differs from its source: "
+    "for example an export, a backup, a restore or a promotion. The command has saved what it "
+    "could, and names the rest",
     ExitCode.INTERRUPTED: "Ctrl-C. These run until then, and exit with 0 instead: `dev`, "
     "`broker start`, `container start`, `console`, `registry serve`, `meta serve`, `mirror run`, "
     "`backup create --follow`, and `queue work` without `--until-end`",

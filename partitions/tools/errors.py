@@ -106,7 +106,8 @@ class PreconditionFailed(Failed):
 
 
 class Differs(Failed):
-    """Restoring a backup or mirroring a cluster has left data that differs from its source."""
+    """The result lacks something that was asked for, or differs from its source. The message names
+    what is missing, and the cure."""
 
     kind = "differs"
 
