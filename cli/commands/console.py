@@ -133,8 +133,9 @@ def console(
 
     At least one broker must respond at the start. If security.protocol is SASL_SSL or
     SASL_PLAINTEXT, users log in with their own names and passwords or by single sign-on, and the
-    credentials in the client settings are not used. The Python package's extra `console` must be
-    installed.
+    credentials in the client settings are not used. Otherwise, a console with credentials of its
+    own, such as a client certificate, prints a link with a token. The Python package's extra
+    `console` must be installed.
     """
     base = f"/{base_path.strip('/')}".rstrip("/")
     if not re.fullmatch(r"(/[A-Za-z0-9_~-][A-Za-z0-9._~-]*)*", base):
@@ -150,14 +151,15 @@ def console(
     import trio
 
     from cli.dev.remote_control import RemoteControl
-    from cli.servers.console import app, guards, metrics
+    from cli.servers.console import app, guards, login, metrics
     from cli.servers.console.site import Site
     from cli.servers.web import running, server
+    from cli.servers.web.access_token import token_of
     from cli.servers.web.logins import Logins
     from partitions.tools import notices
     from raftlog.host.faults import keep_running
 
-    logins = Logins(target)
+    logins = Logins(target, access_token=token_of(listener, target, uses_registry=True))
     sign_on = None if oidc is None else _sign_on(oidc, logins)
     if dev_fd is None:
         running.run(lambda: _greet(logins))
@@ -170,7 +172,10 @@ def console(
             dev = None if dev_fd is None else RemoteControl(dev_fd)
             site = Site(logins, nursery, plotted, read_only, dev, base_path=base, sign_on=sign_on)
             nursery.start_soon(keep_running, port.boundary, "metrics", site.keep)
-            _announce(port.url + base, logins, read_only, oidc, output)
+            url = link = port.url + base
+            if logins.access_token and listener.token_file is None:
+                link += f"{login.LINK_PATH}?token={logins.access_token}"
+            _announce(url, link, logins, read_only, oidc, output)
             console = app.Console(site)
             # A page about thousands of partitions makes many objects that are soon freed. With
             # Python's defaults, the garbage collector scans them, and all modules, several times.
@@ -218,17 +223,15 @@ async def _greet(logins: Logins) -> None:
 
 
 def _announce(
-    url: str, logins: Logins, read_only: bool, oidc: OidcSettings | None, output: str
+    url: str, link: str, logins: Logins, read_only: bool, oidc: OidcSettings | None, output: str
 ) -> None:
     target = logins.target
-    settings = dict(target.client_settings)
-    if not logins.required and any(name.startswith("ssl.certificate.") for name in settings):
-        note("quorate: warning: whoever reaches the console acts with your certificate")
     if output == "json":
-        about = {"bootstrap": target.servers, "login": logins.required, "read_only": read_only}
-        emit_json({"console": url, **about})
+        has_login = logins.required or bool(logins.access_token)
+        about = {"bootstrap": target.servers, "login": has_login, "read_only": read_only}
+        emit_json({"console": url, "link": link, **about})
     else:
         also = "" if oidc is None else f", or by single sign-on at {oidc.console_url}"
         how = f" Users log in with {logins.mechanism}{also}." if logins.required else ""
-        echo(f"Console for {target.servers}: {url}", f"Ctrl-C stops it.{how}")
+        echo(f"Console for {target.servers}: {link}", f"Ctrl-C stops it.{how}")
     flush_stdout()

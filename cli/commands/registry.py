@@ -51,18 +51,23 @@ def serve(
     The schemas are stored in a topic, so any number of instances can serve at once. The registry
     prints its URL once it has read that topic. Its log goes to stderr.
 
-    If the client settings have credentials, the registry uses them for its own connection. Its
+    If the client settings have SASL credentials, the registry uses them for its own connection. Its
     users must then authenticate with their Kafka names and passwords, and the ACLs of a subject's
-    topic apply to them.
+    topic apply to them. With only a client certificate, users need a token: that of --token-file,
+    or else the one in the printed URL.
     """
     extras.require("The schema registry", "registry", extras.REGISTRY)
     from cli.servers.registry import serving
     from cli.servers.web import running
+    from cli.servers.web.access_token import token_of
     from cli.servers.web.logins import Logins
 
-    logins = Logins(target)
+    logins = Logins(target, access_token=token_of(listener, target))
     with running.listening(listener, has_authentication=logins.required) as port:
-        on_ready = partial(_tell, output, port.url)
+        url = port.url
+        if logins.access_token and listener.token_file is None:
+            url = url.replace("://", f"://token:{logins.access_token}@")
+        on_ready = partial(_tell, output, url)
         running.run(partial(serving.serve, logins, port, topic, replication_factor, on_ready))
 
 

@@ -42,9 +42,9 @@ class MachineEndpoints:
         if request.path == "/livez":
             return text_answer(200, "alive\n")  # the supervisor restarts workers that hang
         if request.path == "/readyz":
-            return _readiness(await self._reasons(), as_json=http.JSON in request.accept)
+            return _readiness(await self._reasons(request), as_json=http.JSON in request.accept)
         if request.path == "/metrics":
-            return await self._metrics(openmetrics="application/openmetrics-text" in request.accept)
+            return await self._metrics(request)
         if request.path == "/cluster":
             first = self._workers[0].admin
             body = b"" if first is None else await get(first, request.path, http.JSON)
@@ -61,7 +61,7 @@ class MachineEndpoints:
         they stop together.
         """
         others = [f"{stopping.WORKER}={worker.node}" for worker in self._workers]
-        path = f"{stopping.PATH}?{'&'.join(filter(None, [request.query, *others]))}"
+        path = _for_worker(request, request.query, *others)
         kind = http.JSON if http.JSON in request.accept else http.PLAIN
         for worker in self._workers:
             if worker.admin is not None and worker.pid is not None:
@@ -69,9 +69,10 @@ class MachineEndpoints:
                     return AdminResponse(response.status, kind, iter((response.body,)))
         return text_answer(503, "no worker responds, so it is unknown whether they can stop\n")
 
-    async def _metrics(self, *, openmetrics: bool) -> AdminResponse:
+    async def _metrics(self, request: http.HttpRequest) -> AdminResponse:
+        openmetrics = "application/openmetrics-text" in request.accept
         kind = exposition.OPENMETRICS if openmetrics else exposition.TEXT
-        pages = await self._ask_all("/metrics", kind)
+        pages = await self._ask_all(_for_worker(request), kind)
         up = [((str(w.node),), int(w.node in pages)) for w in self._workers]
         starts = [((str(w.node),), w.starts) for w in self._workers]
         own = [
@@ -80,10 +81,10 @@ class MachineEndpoints:
         ]
         return AdminResponse(200, kind, merged(own, pages, openmetrics=openmetrics))
 
-    async def _reasons(self) -> list[str]:
+    async def _reasons(self, request: http.HttpRequest) -> list[str]:
         """Return the reasons why broker processes on this machine are not ready for clients, or an
         empty list if all are ready."""
-        pages = await self._ask_all("/readyz", http.JSON)
+        pages = await self._ask_all(_for_worker(request), http.JSON)
         reasons = []
         for worker in self._workers:
             if worker.given_up:
@@ -109,6 +110,12 @@ class MachineEndpoints:
             for worker in self._workers:
                 nursery.start_soon(ask, worker)
         return dict(sorted(bodies.items()))
+
+
+def _for_worker(request: http.HttpRequest, *parameters: str) -> str:
+    """Return the path with which to ask a worker, which by itself shows names on loopback."""
+    query = "&".join(filter(None, [*parameters, http.HIDE_NAMES if request.hides_names else ""]))
+    return f"{request.path}?{query}" if query else request.path
 
 
 def merged(own: Iterable[str], pages: Mapping[int, bytes], *, openmetrics: bool) -> Iterator[bytes]:

@@ -21,6 +21,7 @@ from cli.workers.notifications import CHECKS_MAX, NotificationSocket
 from cli.workers.worker import BrokerWorker, make_workers
 from metadata.settings.addresses import Endpoint
 from metadata.settings.loading import BrokerSettings
+from metadata.settings.name_access import NameAccess
 from partitions.server.host.admin import AdminPort
 from partitions.server.host.shutdown import unless_stopped
 from partitions.server.host.systemd import Notifier
@@ -48,9 +49,11 @@ class WorkerSupervisor:
         workers: Sequence[BrokerWorker],
         admin: Endpoint | None,
         environment: Mapping[str, str],
+        access: NameAccess | None = None,
     ) -> None:
         self._workers = workers
         self._admin = admin
+        self._access = access
         self._notifier = Notifier(environment, os.getpid())
         given = environment.get("WATCHDOG_USEC", "")
         self._watchdog_s = (int(given) / 1e6 if given.isdecimal() else 0) or WATCHDOG_S
@@ -88,7 +91,7 @@ class WorkerSupervisor:
 
     async def _page(self, admin: Endpoint, lines: Complaints) -> AdminPort:
         sock = await listen(admin.host, admin.port, "admin.listener", self._notifier.status)
-        return AdminPort(sock, MachineEndpoints(self._workers).answer, lines)
+        return AdminPort(sock, MachineEndpoints(self._workers).answer, lines, access=self._access)
 
     def _failure_type(self) -> type[Failed]:
         """Return the type of exception to raise when all broker processes have failed, which
@@ -182,7 +185,8 @@ def run_workers(settings: BrokerSettings, options: Sequence[str]) -> None:
     `options` are passed on to the `quorate broker start` of each.
     """
     workers = make_workers(settings, options)
-    supervisor = WorkerSupervisor(workers, settings.admin_listener, os.environ.copy())
+    access = NameAccess.of(settings)
+    supervisor = WorkerSupervisor(workers, settings.admin_listener, os.environ.copy(), access)
     for name in _VARIABLES:
         os.environ.pop(name, None)  # meant for this process, not for the workers
     trio.run(supervisor.run)

@@ -28,9 +28,10 @@ broker) serves GET requests there:
 - `/cluster`: the ids of the broker, its directory, its cluster and its controller, and the first
   voters, as JSON. [Containers](../operate/containers.md) with empty volumes read it.
 
-By default the port shows topic names and metrics to every client, so bind it to an address that
-only your monitoring can reach. It has no passwords, but it can [use TLS and require client
-certificates](../operate/tls.md), unless `broker.workers` is above 1.
+Where ACLs are enforced, unknown clients get
+[pseudonyms](../operate/monitoring.md#why-are-names-hidden) in place of names. The port can also
+[use TLS and require client certificates](../operate/tls.md#admin-port), unless `broker.workers` is
+above 1.
 
 [Alerts and dashboards](../operate/monitoring.md) come with quorate. The rows of a topic, a group or
 a peer disappear when it is deleted.

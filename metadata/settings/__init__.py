@@ -24,7 +24,7 @@ Start reading at `definition`, then `table`. The other modules are:
   `rows`, which turns both into definitions;
 - reading a broker's settings: `loading`, `environment`, `addresses`, `errors`, `workers`, and
   `kafka`, which translates a Kafka broker's;
-- rules that involve several settings: `consistency` and `authentication`;
+- rules that involve several settings: `consistency`, `authentication`, `peers` and `name_access`;
 - `effective`, which finds the value in force, and `kinds` and `internal_topics`, which classify
   topics.
 """

@@ -259,8 +259,23 @@ LISTENERS: tuple[ConfigDef, ...] = (
         "admin.listener",
         string(None, Parsed(_optional_address, "host:port, or empty for none")),
         "Address of the HTTP endpoints: /metrics for Prometheus, /livez and /readyz. They are off "
-        "unless this is set, for example to `127.0.0.1:9644`, and open to every client unless the "
-        "listener ADMIN requires client certificates.",
+        "unless this is set, for example to `127.0.0.1:9644`. Where ACLs are enforced, they name "
+        "topics and groups only on loopback, and to clients with `admin.token` or a certificate. "
+        "Others get pseudonyms.",
+        kafka=False,
+    ),
+    ConfigDef(
+        "admin.token",
+        password(Pattern(r"[!-~]{16,256}", "16 to 256 ASCII characters without spaces")),
+        "Bearer token with which a client of `admin.listener`, such as Prometheus, sees the names "
+        "of topics and groups although ACLs are enforced. `quorate storage random-id` generates "
+        "one.",
+        kafka=False,
+    ),
+    ConfigDef(
+        "unsafe.open.admin",
+        boolean(default=False),
+        "Name topics and groups to every client of `admin.listener`, although ACLs are enforced.",
         kafka=False,
     ),
     ConfigDef(

@@ -18,7 +18,7 @@ timeouts are in `partitions.server.host.admin`; everything here is synchronous.
   broker works, and `outages` which requests it would reject now.
 - `clocks` compares the clocks of the brokers, and `group_sources` where they find users' groups.
 - `http` parses HTTP, and `endpoints` answers each path, with `membership` for `/cluster` and
-  `stopping` for `/can-stop`.
+  `stopping` for `/can-stop`. `names` hides topics and groups from unknown clients.
 
 Rules: nothing is counted per record. A scrape is made in pieces, so that it does not block the
 event loop. A metric with labels has a limited number of rows, which bounds the size of a scrape;

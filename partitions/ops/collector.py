@@ -18,6 +18,7 @@ from partitions.ops import (
 )
 from partitions.ops.disk import DISK_READS, DISK_WRITES
 from partitions.ops.exported_metrics import SECTIONS
+from partitions.ops.names import Pseudonyms
 from partitions.ops.partition_metrics import PARTITIONS, TRAFFIC, PartitionTotals, scan_partitions
 from partitions.ops.sources import Sources
 from raftlog.metrics import process
@@ -47,10 +48,15 @@ def prepare(sources: Sources, on_done: Callable[[], None]) -> Iterator[None]:
     sources.share_summaries.ask(share_groups.brokers_to_ask(sources), ask_for_offsets)
 
 
-def scrape(sources: Sources, *, openmetrics: bool) -> Iterator[bytes]:
+def scrape(
+    sources: Sources, *, openmetrics: bool, pseudonyms: Pseudonyms | None = None
+) -> Iterator[bytes]:
     """Yield the text of the `/metrics` response in chunks. The caller may run other tasks between
     two chunks, so that a large scrape does not block the event loop."""
-    return pieces(TABLE, collect(sources), openmetrics=openmetrics)
+    families = collect(sources)
+    if pseudonyms is not None:
+        families = pseudonyms.of_metrics(TABLE, families)
+    return pieces(TABLE, families, openmetrics=openmetrics)
 
 
 def collect(sources: Sources) -> Iterator[MetricRows | None]:

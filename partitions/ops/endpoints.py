@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from partitions.ops import health, http, membership, stopping
+from partitions.ops.names import Pseudonyms
 from partitions.ops.sources import Sources
 from partitions.replicas.redundancy import StopRisk
 from raftlog.metrics import exposition
@@ -21,20 +22,26 @@ class AdminResponse(NamedTuple):
     body: Iterator[bytes]
 
 
-def answer(sources: Sources, request: http.HttpRequest) -> AdminResponse:
-    """Return the response to a GET on the admin port. A scrape's body is generated lazily."""
+def answer(
+    sources: Sources, request: http.HttpRequest, pseudonyms: Pseudonyms | None = None
+) -> AdminResponse:
+    """Return the response to a GET on the admin port, with `pseudonyms` in place of names if they
+    are given. A scrape's body is generated lazily."""
     if request.path == "/metrics":
         from partitions.ops.collector import scrape  # not every broker is scraped
 
         wanted = "application/openmetrics-text" in request.accept
         kind = exposition.OPENMETRICS if wanted else exposition.TEXT
-        return AdminResponse(200, kind, scrape(sources, openmetrics=wanted))
+        return AdminResponse(200, kind, scrape(sources, openmetrics=wanted, pseudonyms=pseudonyms))
     if request.path == "/livez":
         if sources.facts().engine_stuck:
             return text_answer(503, "the engine is stuck\n")
         return text_answer(200, "alive\n")
     if request.path == "/readyz":
-        found = health.readiness(sources.facts())
+        facts = sources.facts()
+        if pseudonyms is not None:
+            facts = facts._replace(offline=tuple(map(pseudonyms.of_partition, facts.offline)))
+        found = health.readiness(facts)
         status = 200 if found.ready else 503
         if http.JSON in request.accept:
             return AdminResponse(status, http.JSON, iter((health.as_json(found).encode(),)))
@@ -45,11 +52,18 @@ def answer(sources: Sources, request: http.HttpRequest) -> AdminResponse:
     return text_answer(404, f"not found; the paths are {', '.join(PATHS)}, {stopping.PATH}\n")
 
 
-def stop_answer(node: int, request: http.HttpRequest, risks: list[StopRisk]) -> AdminResponse:
+def stop_answer(
+    node: int,
+    request: http.HttpRequest,
+    risks: list[StopRisk],
+    pseudonyms: Pseudonyms | None = None,
+) -> AdminResponse:
     """Return the response to `/can-stop`: 200 if broker `node` may be stopped, otherwise 503.
 
     The caller must first collect the `risks` from the other brokers.
     """
+    if pseudonyms is not None:
+        risks = [risk._replace(topic=pseudonyms.of(risk.topic)) for risk in risks]
     verdict = stopping.can_stop(risks, request.query)
     status = 200 if verdict else 503
     if http.JSON in request.accept:

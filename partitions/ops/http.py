@@ -22,6 +22,8 @@ HEADERS_MAX = 64
 
 PLAIN = "text/plain; charset=utf-8"
 JSON = "application/json"
+HIDE_NAMES = "hide-names"
+"""With this query parameter, a machine's admin port asks its workers for an unknown client."""
 
 _END = b"\r\n\r\n"
 _CONTROL = re.compile(rb"[\0-\x08\n-\x1f\x7f]")
@@ -36,6 +38,10 @@ class HttpRequest(NamedTuple):
     accept: str
     """The Accept header in lower case; empty if the request has none."""
     query: str = ""
+    token: bytes = b""
+    """The bearer token of the Authorization header."""
+    hides_names: bool = False
+    """Whether the response must have pseudonyms in place of the names of topics and groups."""
 
 
 class HttpRefused(Exception):
@@ -89,7 +95,10 @@ def parse(head: bytes) -> HttpRequest:
         raise HttpRefused(400, "a GET must not have a body")
     path, _, query = request.target.decode("ascii").partition("?")
     accept = b", ".join(value for name, value in request.headers if name == b"accept")
-    return HttpRequest(path, accept.decode("latin-1").lower(), query)
+    scheme, _, token = dict(request.headers).get(b"authorization", b"").partition(b" ")
+    token = token.strip() if scheme.lower() == b"bearer" else b""
+    hides_names = HIDE_NAMES in query.split("&")
+    return HttpRequest(path, accept.decode("latin-1").lower(), query, token, hides_names)
 
 
 def response_head(

@@ -78,10 +78,12 @@ def get(
     deadline: float,
     *,
     accept: str = "*/*",
+    token: str = "",
     bytes_max: int = BODY_BYTES_MAX,
 ) -> AdminPortResponse:
     """Send a GET request for `path` over a new connection; see `ask` for the deadline."""
-    request = AdminPortRequest("GET", path, {"Accept": accept})
+    headers = {"Accept": accept} | ({"Authorization": f"Bearer {token}"} if token else {})
+    request = AdminPortRequest("GET", path, headers)
     return ask(connection, address, request, deadline, bytes_max=bytes_max)
 
 

@@ -47,11 +47,16 @@ class Release:
         assert server.request("POST", "/api/v1/namespaces", body)[0] == 201
 
     def helm(self, verb: str, values: dict, *flags: str) -> subprocess.CompletedProcess[str]:
-        command = [conda.program("kubernetes-helm", "helm"), verb, "quorate", CHART, "-f", "-"]
+        return self._run(verb, "quorate", CHART, "-f", "-", *flags, text=json.dumps(IMAGE | values))
+
+    def uninstall(self) -> None:
+        self._run("uninstall", "quorate").check_returncode()
+
+    def _run(self, *words: str | Path, text: str = "") -> subprocess.CompletedProcess[str]:
         return subprocess.run(
-            [*command, "-n", self._namespace, *flags],
+            [conda.program("kubernetes-helm", "helm"), *words, "-n", self._namespace],
             env={"KUBECONFIG": self._server.kubeconfig, "HOME": self._server.kubeconfig.parent},
-            input=json.dumps(IMAGE | values),
+            input=text,
             capture_output=True,
             text=True,
             timeout=PATIENCE_S,

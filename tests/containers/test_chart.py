@@ -193,7 +193,7 @@ def test_the_server_accepts_the_optional_objects(server):
     release = Release(server, "options")
     release.apply(
         {
-            "external": {"enabled": True, "domain": "kafka.example"},
+            "external": {"enabled": True, "domain": "kafka.example", "unsafeNoLogins": True},
             "networkPolicy": {"enabled": True, "clientsFrom": [{"podSelector": {}}]},
             "antiAffinity": "preferred",
             "persistence": {"storageClass": "fast", "size": "1Ti"},
@@ -225,6 +225,28 @@ def test_the_server_accepts_the_optional_objects(server):
     ):
         done = release.helm("template", values)
         assert done.returncode and reason in done.stderr
+
+
+def test_logins_and_tls_are_not_dropped_by_omission(server):
+    release = Release(server, "omission")
+    logins, tls = {"logins": {"enabled": True}}, {"tls": {"enabled": True, "existingSecret": "a"}}
+
+    def refusal(values):
+        done = release.helm("upgrade", values, "--install")
+        assert done.returncode
+        return done.stderr
+
+    release.apply(logins | tls | {"settings": {"ssl.client.auth": "required"}})
+    token = release.secret("quorate")["admin-token"]
+    assert "logins.enabled=false" in refusal(tls)
+    assert "tls.enabled=false" in refusal(logins)
+    assert "ssl.client.auth" in refusal(logins | tls)
+    assert release.helm("upgrade", {"replicas": 4}, "--reuse-values").returncode == 0
+    release.uninstall()
+    assert "logins.enabled=false" in refusal({})
+    assert "=PLAINTEXT" in release.apply({"logins": {"enabled": False}, "tls": {"enabled": False}})
+    release.apply({})
+    assert release.secret("quorate")["admin-token"] == token
 
 
 def test_the_rack_is_the_zone_of_the_node(server, tmp_path):

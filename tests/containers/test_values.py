@@ -58,7 +58,10 @@ def test_the_hook_can_tell_the_services_from_its_variable():
 
 @pytest.mark.parametrize(
     "values",
-    ["", "{replicas: 1}", "{replicas: 5}", "{external: {enabled: true, domain: kafka.test}}"],
+    [
+        *("", "{replicas: 1}", "{replicas: 5}"),
+        "{external: {enabled: true, domain: kafka.test, unsafeNoLogins: true}}",
+    ],
 )
 def test_the_settings_of_the_pods_get_no_warning(values, tmp_path, monkeypatch):
     monkeypatch.setattr(lint, "RESOLVE_S", 0)  # as before Kubernetes has published the names
@@ -202,3 +205,27 @@ def test_values_of_an_earlier_chart_may_be_reused():
 
 def test_the_rack_has_one_source():
     assert "set by the chart" in template("{rack: {enabled: true}, settings: {broker.rack: a}}")
+
+
+def test_an_external_listener_needs_logins_or_certificates():
+    external = "external: {enabled: true, domain: kafka.test}"
+    tls = ["--set=tls.enabled=true,tls.existingSecret=mine"]
+    certificates = [*tls, "--set=settings.ssl.client.auth=required"]
+    exception = "--set=settings.listener.name.external.ssl.client.auth=none"
+    for flags in ([], tls, certificates[1:], [*certificates, exception]):
+        assert "external.enabled needs logins.enabled" in template(external, *flags)
+    for flags in (["--set=logins.enabled=true"], certificates):
+        assert template(external, *flags).count("type: LoadBalancer") == 3
+
+
+def test_with_acls_the_scrapes_and_the_console_have_the_token_of_the_brokers():
+    def sources(*flags):
+        found = template("metrics: {podMonitor: {enabled: true}}", *flags)
+        assert "kind: PodMonitor" in found
+        return re.findall(r'name: "(\w+)", key: admin-token', found)
+
+    console = "console.enabled=true,console.url=http://c.test,console.unsafeNoTls=true"
+    secure, own = f"--set=logins.enabled=true,{console}", "--set=existingSecret=mine"
+    assert sources() == sources(secure, own) == []
+    assert sources(secure) == ["quorate"] * 3
+    assert sources(secure, own, "--set=metrics.tokenSecret=scrapes") == ["scrapes"] * 3

@@ -150,7 +150,7 @@ class Console:
         if not session.cookie and (is_login or session.state):
             self._site.sessions.keep(session)
             sign_on = self._site.sign_on if session.oidc else None
-            is_tls = request.scope["scheme"] == "https" or (sign_on is not None and sign_on.is_tls)
+            is_tls = guards.is_https(request) or (sign_on is not None and sign_on.is_tls)
             name, path = _cookie(request), self._site.base_path or "/"
             response.set_cookie(name, session.cookie, path=path, secure=is_tls, httponly=True)
 

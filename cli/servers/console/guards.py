@@ -44,6 +44,17 @@ def check_origin(request: Request) -> None:
         raise ViewRefused("This request comes from another site, so it is refused.", 403)
 
 
+def is_https(request: Request) -> bool:
+    """Return whether the browser uses HTTPS, to the console or to a proxy in front of it.
+
+    The headers need not be trustworthy: a client that fakes one only restricts its own cookie.
+    """
+    headers = request.headers
+    forwarded = headers.get("x-forwarded-proto", "").partition(",")[0].strip().lower()
+    origin = headers.get("origin", "").partition(":")[0]
+    return "https" in (request.scope["scheme"], forwarded, origin)
+
+
 async def form_of(request: Request) -> QueryParams:
     """Parse the body of a POST request as a form. Raises ViewRefused if it has too many fields."""
     text = (await request.body()).decode(errors="replace")

@@ -21,6 +21,7 @@ from partitions.client import ClientError
 
 routes = ConsoleRoutes()
 _OWN_PAGE = re.compile(r"/(?![/\\])[!-~]*")
+LINK_PATH: Final = "/login/link"
 ATTEMPT_COOKIE: Final = "quorate-oidc"
 """This cookie ties a login at the identity provider to the browser that began it."""
 NEXT_CHARACTERS_MAX: Final = 2048
@@ -37,9 +38,10 @@ async def form(visit: Visit) -> Data:
     """
     logins, sign_on = visit.site.logins, visit.site.sign_on
     data = {
-        "required": logins.required,
+        "required": logins.required or bool(logins.access_token),
+        "has_link": bool(logins.access_token),
         "mechanism": logins.mechanism,
-        "takes_token": logins.mechanism == TOKENS,
+        "takes_token": logins.mechanism == TOKENS or bool(logins.access_token),
     }
     if sign_on is None:
         return data
@@ -56,7 +58,7 @@ async def form(visit: Visit) -> Data:
 async def log_in(visit: Visit) -> Done:
     """Start a session, and redirect to the page in `next` if that belongs to the console."""
     site = visit.site
-    if not site.logins.required:
+    if not (site.logins.required or site.logins.access_token):
         raise ViewRefused("This cluster has no authentication.")
     try:
         user = await site.logins.log_in(visit.text("name"), visit.text("password"))
@@ -64,6 +66,22 @@ async def log_in(visit: Visit) -> Done:
         raise ViewRefused(str(error), 403) from error
     await _start_session(visit, user)
     return Done("", _next_page(visit))
+
+
+@routes.raw(LINK_PATH, "login.html", is_public=True)
+async def follow_link(visit: Visit) -> Response:
+    """Start a session for the token in the link that the console has printed."""
+    site = visit.site
+    if not site.logins.access_token:
+        raise ViewRefused("There is no page at this address.", 404)
+    try:
+        user = await site.logins.log_in("", visit.text("token"))
+    except LoginRefused as error:
+        refusal = ViewRefused("The token in this link is wrong, or from an earlier start.", 403)
+        refusal.page = await form(visit)
+        raise refusal from error
+    await _start_session(visit, user)
+    return RedirectResponse(f"{site.base_path}/", 303)
 
 
 @routes.raw(START_PATH, "login.html", is_public=True)

@@ -1,6 +1,6 @@
 """Scrape the brokers' admin ports, once for all users of the console.
 
-Admin ports have no authentication, so the samples must be filtered before a user sees them.
+ACLs do not apply to a scrape, so the samples must be filtered before a user sees them.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ import trio
 from cli.servers.console import history
 from cli.servers.console.history import MetricHistory
 from partitions.client import Address, Client, Network, configs
+from partitions.ops import names
 from partitions.tools.admin import broker_metrics
 from partitions.tools.admin_port import address_of
 from raftlog.addresses import is_loopback
@@ -82,6 +83,8 @@ class Metrics:
         self.history = MetricHistory()
         self.problems: list[str] = []
         """The admin ports that the last scrape could not read, and why."""
+        self.has_pseudonyms = False
+        """Whether a port did not know the console, and so has hidden the names from it."""
 
     @property
     def has_ports(self) -> bool:
@@ -132,6 +135,8 @@ class Metrics:
         self.history.add(now_ms, found)
         self.latest = {n: [s for s in own if s.metric in FOR_PAGES] for n, own in found.items()}
         self.problems = sorted(problems)
+        topics = (each.labels.get("topic", "") for own in found.values() for each in own)
+        self.has_pseudonyms = any(topic.startswith(names.PREFIX) for topic in topics)
         return min(times_s, default=0.0)
 
     def _by_broker(self, samples: list[MetricSample]) -> dict[int, list[MetricSample]]:

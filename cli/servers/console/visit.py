@@ -29,6 +29,7 @@ from partitions import wire
 from partitions.client import ANY, Client, ClientError, RetryPolicy
 from partitions.errors import ErrorCode
 from partitions.tools.admin import cluster_description
+from partitions.tools.admin.broker_metrics import TOKEN_VARIABLE
 from partitions.tools.target import Target
 from raftlog.metrics.parsing import MetricSample
 
@@ -219,6 +220,11 @@ class Visit:
                 metrics.problems[:3] if AclOperation.DESCRIBE in permissions else ["some brokers"]
             )
             note = f"No metrics from {', '.join(shown)}."
+        elif metrics.has_pseudonyms:
+            note = (
+                "Figures of single topics and groups are missing: the console needs the brokers' "
+                f"admin.token in {TOKEN_VARIABLE}."
+            )
         return Plot(title, unit, list(metrics.history.times_ms), lines, note)
 
 

@@ -16,6 +16,7 @@ class WebListener:
     tls_cert: Path | None = None
     tls_key: Path | None = None
     hosts: tuple[str, ...] = ()
+    token_file: Path | None = None
     unsafe_no_tls: bool = False
     unsafe_no_authentication: bool = False
     descriptor: int | None = None

@@ -33,6 +33,10 @@ LOGINS_AT_ONCE: Final = 8
 CREDENTIAL_CHARACTERS_MAX: Final = 32 * 1024
 PASSWORDS: Final = ("SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN")
 TOKENS: Final = "OAUTHBEARER"
+_NEEDS_TOKEN: Final = (
+    "This server needs its token, as the password or as a bearer token. It has printed the token "
+    "at its start, unless it has a --token-file."
+)
 
 
 class LoginRefused(Exception):
@@ -82,14 +86,21 @@ class Logins:
     """Authenticates web users against one cluster, and caches a Kafka client for each."""
 
     def __init__(
-        self, target: Target, network: Callable[[Security], Network] | None = None
+        self,
+        target: Target,
+        network: Callable[[Security], Network] | None = None,
+        *,
+        access_token: str = "",
     ) -> None:
         """Prepare to authenticate web users against the cluster `target`.
 
         Each user's Kafka client will use the TLS settings and the SASL mechanism in `target`'s
         client settings. Raises Invalid if those are invalid or unsupported.
+
+        Without SASL, all who have the `access_token` are the anonymous user.
         """
         self.target = target
+        self.access_token = access_token
         self._network = network or partial(_sockets, target)
         settings = dict(target.client_settings)
         protocol = settings.get("security.protocol", "").lower()
@@ -136,7 +147,7 @@ class Logins:
     async def of_header(self, authorization: str | None) -> WebUser:
         """Return the user of a Basic or Bearer Authorization header. Raises the errors of
         `log_in`."""
-        if not self.required:
+        if not (self.required or self.access_token):
             return self.anonymous
         scheme, _, text = (authorization or "").partition(" ")
         if scheme.lower() == "bearer":
@@ -146,6 +157,8 @@ class Logins:
         except ValueError:
             colon = ""
         if scheme.lower() != "basic" or not colon:
+            if self.access_token:
+                raise LoginRefused(_NEEDS_TOKEN)
             raise LoginRefused("Log in with the name and the password of your Kafka user.")
         return await self.log_in(name, password)
 
@@ -181,6 +194,10 @@ class Logins:
             raise LoginRefused("The brokers no longer accept this login.")
 
     async def _logged_in(self, mechanism: str, name: str, secret: str) -> WebUser:
+        if self.access_token:
+            if not hmac.compare_digest(secret.encode(errors="replace"), self.access_token.encode()):
+                raise LoginRefused(_NEEDS_TOKEN)
+            return self.anonymous
         both = f"{name}{secret}"
         # NUL separates the fields of PLAIN and of the digest below, and \x01 those of OAUTHBEARER.
         if not secret or len(both) > CREDENTIAL_CHARACTERS_MAX or "\0" in both or "\1" in both:

@@ -74,9 +74,9 @@ def _check_protection(listener: WebListener, has_authentication: bool) -> None:
     needs = []
     if listener.tls_cert is None and not listener.unsafe_no_tls:
         needs.append("TLS (--tls-cert, or else --unsafe-no-tls)")
-    if not has_authentication and not listener.unsafe_no_authentication:
+    if not (has_authentication or listener.token_file or listener.unsafe_no_authentication):
         needs.append(
-            "authentication (a cluster with security.protocol SASL_SSL, or else "
+            "authentication (a cluster with security.protocol SASL_SSL, --token-file, or else "
             "--unsafe-no-authentication)"
         )
     if needs and not is_loopback(listener.address.host):

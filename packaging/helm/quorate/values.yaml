@@ -30,15 +30,16 @@ logFormat: text
 existingSecret: ""
 
 logins:
-  # Clients authenticate with SCRAM. The user below is created when the cluster is bootstrapped, in any case.
-  enabled: false
+  # true: clients authenticate with SCRAM. The user below is created when the cluster is bootstrapped, in any case.
+  # Not set: off, but an upgrade of a cluster with logins is refused. Only false turns them off.
+  enabled:
   admin: admin
   # With authentication, others than the admin may do only what ACLs allow (`quorate acl`).
   accessRules: true
 
 tls:
-  # TLS for clients and between brokers.
-  enabled: false
+  # true: TLS for clients and between brokers. Once it is on, only false turns it off.
+  enabled:
   # A Secret with the key and the certificate chain in one file, and the CA's certificate. The
   # certificate names all brokers, and has the URI quorate:node:ID of each.
   existingSecret: ""
@@ -54,6 +55,8 @@ tls:
 external:
   enabled: false
   domain: ""
+  # Allows this without logins. Whoever reaches a load balancer can then read and delete everything.
+  unsafeNoLogins: false
   annotations: {}
   loadBalancerSourceRanges: []
 
@@ -181,6 +184,10 @@ networkPolicy:
   consoleFrom: []
 
 metrics:
+  # With ACLs, only scrapes with the brokers' admin.token get the names of topics and groups, and others get
+  # pseudonyms. The PodMonitor and the console send it. This is a Secret of yours with the key admin-token.
+  # Empty: the token is in the chart's own Secret; with existingSecret, there is none.
+  tokenSecret: ""
   # The prometheus.io annotations on pods.
   annotations: true
   # For the Prometheus operator.

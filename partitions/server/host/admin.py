@@ -15,8 +15,10 @@ from typing import TypeVar
 
 import trio
 
+from metadata.settings.name_access import NameAccess
 from partitions.ops import http
 from partitions.ops.endpoints import AdminResponse, refusal
+from raftlog.addresses import is_loopback, normal_host
 from raftlog.boundary import Boundary
 from raftlog.host import Complaints, poller
 from raftlog.host.accepting import Newcomers, accept
@@ -52,6 +54,7 @@ class AdminPort:
         request_s: float = REQUEST_S,
         tls: TlsContext | None = None,
         boundary: Boundary | None = None,
+        access: NameAccess | None = None,
     ) -> None:
         """`respond` answers a request, and `request_s` is the timeout for receiving one."""
         self._sock = sock
@@ -60,6 +63,7 @@ class AdminPort:
         self._boundary = boundary or plain_boundary()
         self._request_s = request_s
         self._tls = tls
+        self._access = access or NameAccess()
         self._newcomers = Newcomers(CONNECTIONS_MAX)
 
     async def run(self) -> None:
@@ -84,6 +88,8 @@ class AdminPort:
             request = None
             with trio.move_on_after(self._request_s):
                 request = await _receive(stream)
+            if isinstance(request, http.HttpRequest) and not self._is_known(plain, stream, request):
+                request = request._replace(hides_names=True)
             if request is not None:
                 with trio.move_on_after(RESPONSE_S):
                     await _send(stream, await self._response(request))
@@ -95,6 +101,16 @@ class AdminPort:
             self._boundary.contain(PLACE, error)
         finally:
             plain.socket.close()
+
+    def _is_known(
+        self, plain: trio.SocketStream, stream: Connection, request: http.HttpRequest
+    ) -> bool:
+        # Our end decides, because a service mesh forwards from a loopback address to the pod's.
+        is_local = is_loopback(normal_host(plain.socket.getsockname()[0]))
+        has_certificate = isinstance(stream, trio.SSLStream) and bool(stream.getpeercert())
+        return self._access.allows(
+            request.token, is_local=is_local, has_certificate=has_certificate
+        )
 
     async def _response(self, request: http.HttpRequest | http.HttpRefused) -> bytes:
         """Return the complete HTTP response. An unexpected exception becomes status 500."""

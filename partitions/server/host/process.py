@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import os
+import secrets
 import signal
 import socket
 import sys
@@ -22,6 +23,7 @@ from metadata.cluster.records import AdvertisedListener
 from metadata.settings import BrokerSettings
 from metadata.settings.addresses import Endpoint
 from metadata.settings.definition import INT32
+from metadata.settings.name_access import NameAccess
 from metadata.settings.topics import BATCH_BYTES_MAX
 from partitions.broker.broker import Broker, BrokerHost
 from partitions.broker.component_settings import quota_windows
@@ -33,6 +35,7 @@ from partitions.object_stores.threads import ObjectStoreThreads
 from partitions.ops import stopping
 from partitions.ops.endpoints import AdminResponse, answer, stop_answer, text_answer
 from partitions.ops.http import HttpRequest
+from partitions.ops.names import Pseudonyms
 from partitions.ops.requests import RequestCounters
 from partitions.ops.sources import ConnectionStatistics, Sources
 from partitions.replicas.redundancy import StopRisk
@@ -228,8 +231,9 @@ class _Process:
                 nursery.start_soon(keep_running, boundary, "heap", AfterLoad().run)
                 if sockets.admin is not None:
                     ask = partial(ask_to_stop, broker, partial(tickets.is_held, self._fs.root))
+                    access = NameAccess.of(settings)
                     admin = _admin_port(
-                        sockets.admin, sources, ask, lines, self._tls.admin, boundary
+                        sockets.admin, sources, ask, lines, self._tls.admin, boundary, access
                     )
                     nursery.start_soon(admin.run)
                 serve = partial(
@@ -416,21 +420,28 @@ def _admin_port(
     lines: Complaints,
     tls: TlsContext | None,
     boundary: Boundary,
+    access: NameAccess,
 ) -> AdminPort:
+    own = Pseudonyms(secrets.token_bytes(32))
+
     async def respond(request: HttpRequest) -> AdminResponse:
+        pseudonyms = own if request.hides_names else None
         if request.path == "/metrics":
             await _ask_before_scrape(sources)
         if request.path != stopping.PATH:
-            return answer(sources, request)
+            return answer(sources, request, pseudonyms)
         send, receive = trio.open_memory_channel[AdminResponse](1)
-        node = sources.node
+
+        def on_risks(risks: list[StopRisk]) -> None:
+            send.send_nowait(stop_answer(sources.node, request, risks, pseudonyms))
+
         try:
-            ask_to_stop(request.query, lambda r: send.send_nowait(stop_answer(node, request, r)))
+            ask_to_stop(request.query, on_risks)
         except ValueError as error:
             return text_answer(400, f"{error}\n")
         return await receive.receive()
 
-    return AdminPort(sock, respond, lines, tls=tls, boundary=boundary)
+    return AdminPort(sock, respond, lines, tls=tls, boundary=boundary, access=access)
 
 
 async def _ask_before_scrape(sources: Sources) -> None:

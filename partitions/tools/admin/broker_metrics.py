@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import ssl
 import time
 from collections.abc import Iterable, Mapping
@@ -18,6 +19,8 @@ from raftlog.addresses import Address
 from raftlog.metrics.parsing import MetricSample, families
 
 ANYWHERE = ("", "0.0.0.0", "::")
+TOKEN_VARIABLE = "QUORATE_ADMIN_TOKEN"
+"""Has the brokers' `admin.token`. A broker reads that setting from the same variable."""
 
 
 class MetricsEndpoint(NamedTuple):
@@ -57,11 +60,17 @@ def get(
 ) -> AdminPortResponse:
     """Send an HTTP GET for `path` to a broker's admin port. If plain HTTP fails and `tls` is given,
     try HTTPS."""
+    token = os.environ.get(TOKEN_VARIABLE, "").strip()
     try:
+        if token:  # A port with TLS fails here, so its token is never sent unencrypted.
+            with dial(port, left_s(deadline)) as plain:
+                admin_port.get(plain, str(port), "/livez", deadline)
         with dial(port, left_s(deadline)) as plain:
-            return admin_port.get(plain, str(port), path, deadline, bytes_max=bytes_max)
+            return admin_port.get(
+                plain, str(port), path, deadline, token=token, bytes_max=bytes_max
+            )
     except ConnectionError:
         if tls is None:
             raise
     with dial(port, left_s(deadline)) as plain, encrypted(plain, port.host, tls) as secure:
-        return admin_port.get(secure, str(port), path, deadline, bytes_max=bytes_max)
+        return admin_port.get(secure, str(port), path, deadline, token=token, bytes_max=bytes_max)

@@ -12,6 +12,7 @@ from metadata.cluster.scram_credentials import ITERATIONS_USUAL
 from metadata.settings import BrokerSettings
 from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import ADMIN, ETCD, STORE
+from metadata.settings.name_access import NameAccess
 from metadata.settings.peers import demands_login
 from metadata.settings.security import cipher_suites
 from partitions.tools.security import groups
@@ -177,10 +178,24 @@ def _no_certificates(broker: BrokerFacts, _: datetime) -> Open:
 
 def _admin(broker: BrokerFacts, _: datetime) -> Open:
     settings = broker.settings
-    if _exposed(settings.admin_listener) and not _requires_certificates(settings, ADMIN):
+    # A worker only tells of its own port on loopback, and not of its machine's.
+    is_chosen = settings.admin_listener is not None and settings.switch("unsafe.open.admin")
+    if not (is_chosen or _exposed(settings.admin_listener)):
+        return
+    if _requires_certificates(settings, ADMIN):
+        return
+    access = NameAccess.of(settings)
+    if not access.is_restricted:
         yield (
-            "whoever reaches admin.listener can read metrics and the names of topics",
-            "bind it to a loopback address, or use ADMIN:SSL with ssl.client.auth=required",
+            "whoever reaches admin.listener can read the names of topics and groups",
+            "give your monitoring an admin.token, then remove unsafe.open.admin"
+            if is_chosen
+            else "turn on ACLs, or bind it to a loopback address",
+        )
+    elif access.token is not None and settings.security_protocols.get(ADMIN) != "SSL":
+        yield (
+            "admin.token and the names of topics cross the network without encryption",
+            "add ADMIN:SSL to listener.security.protocol.map",
         )
 
 

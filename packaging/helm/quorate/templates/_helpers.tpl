@@ -69,11 +69,18 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end -}}
 
 {{- define "quorate.protocol" -}}
-{{- if .Values.logins.enabled }}SASL_{{ end }}{{ ternary "SSL" "PLAINTEXT" .Values.tls.enabled -}}
+{{- if .Values.logins.enabled }}SASL_{{ end }}{{ ternary "SSL" "PLAINTEXT" (default false .Values.tls.enabled) -}}
 {{- end -}}
 
 {{- define "quorate.secret" -}}
 {{ .Values.existingSecret | default (include "quorate.name" .) }}
+{{- end -}}
+
+{{/* The Secret with the key admin-token. Empty if the brokers have no admin.token. */}}
+{{- define "quorate.tokenSecret" -}}
+{{- if contains "\"authorizer.class.name\" =" (include "quorate.settings" .) -}}
+{{- .Values.metrics.tokenSecret | default (ternary (include "quorate.name" .) "" (empty .Values.existingSecret)) -}}
+{{- end -}}
 {{- end -}}
 
 {{- define "quorate.tlsSecret" -}}

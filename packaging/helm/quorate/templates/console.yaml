@@ -69,7 +69,7 @@ spec:
             - --read-only
             {{- end }}
             {{- if .Values.registry.enabled }}
-            - --schema-registry={{ ternary "https" "http" .Values.tls.enabled }}://{{ include "quorate.name" . }}-registry.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:8081
+            - --schema-registry={{ ternary "https" "http" (default false .Values.tls.enabled) }}://{{ include "quorate.name" . }}-registry.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:8081
             {{- if and $console.unsafeNoTls (not .Values.tls.enabled) }}
             # Without TLS, users' credentials are otherwise not sent to the registry.
             - --client-setting=basic.auth.credentials.source=SASL_INHERIT
@@ -95,9 +95,13 @@ spec:
             {{- if $oidc.existingSecret }}
             - --oidc-client-secret-file=/etc/quorate/oidc/client-secret
             {{- end }}
-          {{- with $console.extraEnv }}
-          env: {{- toYaml . | nindent 12 }}
-          {{- end }}
+          env:
+            {{- with include "quorate.tokenSecret" . }}
+            - name: QUORATE_ADMIN_TOKEN
+              valueFrom:
+                secretKeyRef: {name: {{ quote . }}, key: admin-token}
+            {{- end }}
+            {{- with $console.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             - {name: http, containerPort: 8080}
           startupProbe:

@@ -13,4 +13,8 @@ spec:
     - port: admin
       path: /metrics
       interval: {{ .Values.metrics.podMonitor.interval }}
+      {{- with include "quorate.tokenSecret" . }}
+      authorization:
+        credentials: {name: {{ quote . }}, key: admin-token}
+      {{- end }}
 {{- end }}

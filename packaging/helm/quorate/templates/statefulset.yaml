@@ -176,6 +176,11 @@ spec:
               value: "$(POD_NAME).{{ $domain }}:9192"
             - name: QUORATE_ADMIN_LISTENER
               value: "{{ $host }}:9644"
+            {{- with include "quorate.tokenSecret" . }}
+            - name: QUORATE_ADMIN_TOKEN
+              valueFrom:
+                secretKeyRef: {name: {{ quote . }}, key: admin-token}
+            {{- end }}
             - name: QUORATE_CONTROLLER_QUORUM_VOTERS
               value: {{ include "quorate.voters" . | quote }}
             - name: QUORATE_CLUSTER_HOSTS
@@ -191,7 +196,7 @@ spec:
             - name: QUORATE_BOOTSTRAP
               value: "$(POD_NAME).{{ $domain }}:9092"
             - name: QUORATE_CLIENT_CONFIG
-              value: /etc/quorate/{{ ternary "login" "settings" .Values.logins.enabled }}/client.properties
+              value: /etc/quorate/{{ ternary "login" "settings" (default false .Values.logins.enabled) }}/client.properties
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/quorate}

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import pytest
 
 from cli.servers.console import history, plots
 from cli.servers.console.elections import APART_MS, Elections, Lead
 from cli.servers.console.history import MetricHistory
 from cli.servers.console.plots import Plot
+from partitions.client import topics
+from partitions.ops.names import Pseudonyms
 from partitions.tools import words
 from raftlog.metrics.parsing import MetricSample
+from tests.cli.servers.console import kit
 
 BYTES_IN = "quorate_batch_bytes_in_total"
 
@@ -80,3 +85,9 @@ def test_words() -> None:
     assert [words.size(n) for n in (0, 1023, 1536, 2**63)] == ["0 B", "1023 B", "1.5 KiB", "8 EiB"]
     assert [words.duration(ms) for ms in (0.25, 90_000)] == ["0.2 ms", "1.5 min"]
     assert [words.moment(ms) for ms in (0, 2**62)] == ["1970-01-01 00:00:00 UTC", f"{2**62} ms"]
+
+
+async def test_a_console_that_gets_pseudonyms_says_what_it_needs(console, monkeypatch):
+    await topics.create(console.client, "t", 1, 3)
+    monkeypatch.setattr(kit, "scrape", partial(kit.scrape, pseudonyms=Pseudonyms(b"key")))
+    assert "QUORATE_ADMIN_TOKEN" in (await console.get("/topics/t")).text

@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 import socket
+import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
+from functools import partial
 from itertools import pairwise
 
 import pytest
 import trio
 from structlog.testing import capture_logs
 
+from metadata.settings.name_access import NameAccess
 from partitions.ops import http
 from partitions.ops.endpoints import AdminResponse
+from partitions.server.host import admin
 from partitions.server.host.admin import CONNECTIONS_MAX, SLICE_MAX_S, AdminPort
-from partitions.server.host.tls import BrokerTls
+from partitions.server.host.tls import BrokerTls, admin_client_context
+from partitions.tools.admin import broker_metrics
+from raftlog.addresses import Address
 from raftlog.boundary import watching
 from raftlog.host import Complaints, TrioReactor
 from raftlog.host.tls_context import TlsContext
@@ -28,12 +34,17 @@ GET = b"GET /x HTTP/1.1\r\nHost: a\r\n\r\n"
 class Port:
     """What `respond` was asked, and a way to connect."""
 
-    def __init__(self, request_s: float = PATIENCE_S, tls: TlsContext | None = None) -> None:
+    def __init__(
+        self,
+        request_s: float = PATIENCE_S,
+        tls: TlsContext | None = None,
+        access: NameAccess | None = None,
+    ) -> None:
         self.sock = socket.create_server(("127.0.0.1", 0))
         self.asked: list[http.HttpRequest] = []
         self.body: Iterator[bytes] = iter(())
         lines = Complaints(TrioReactor())
-        self.admin = AdminPort(self.sock, self._respond, lines, request_s, tls)
+        self.admin = AdminPort(self.sock, self._respond, lines, request_s, tls, access=access)
 
     async def _respond(self, request: http.HttpRequest) -> AdminResponse:
         self.asked.append(request)
@@ -195,3 +206,36 @@ async def test_with_tls_it_answers_https_and_says_what_else_was_tried() -> None:
             assert found.endswith(b"x" * 100_000)
             assert await port.ask(GET) == b""
     assert [line["event"] for line in logs] == ["admin connection refused"]
+
+
+TOKEN = "a-token-of-some-length"
+
+
+async def scrape(port: Port, context=None) -> http.HttpRequest:
+    """The request of a command, as the port has passed it on."""
+    address, deadline = Address(*port.sock.getsockname()), time.monotonic() + PATIENCE_S
+    await trio.to_thread.run_sync(partial(broker_metrics.get, address, "/x", deadline, context))
+    return port.asked[-1]
+
+
+async def test_names_are_for_loopback_and_for_the_token(monkeypatch) -> None:
+    async with serving(Port(access=NameAccess(is_restricted=True, token=TOKEN))) as port:
+        assert not (await scrape(port)).hides_names
+        monkeypatch.setattr(admin, "is_loopback", lambda host: False)
+        for token in ("", "wrong", TOKEN[:-1], TOKEN):
+            monkeypatch.setenv(broker_metrics.TOKEN_VARIABLE, token)
+            assert (await scrape(port)).hides_names == (token != TOKEN)
+
+
+@pytest.mark.parametrize("client_auth", ["none", "required"])
+async def test_names_are_for_a_verified_certificate(monkeypatch, client_auth) -> None:
+    settings = tls.settings(
+        admin__listener="127.0.0.1:2",
+        listener__security__protocol__map="CLIENTS:SSL,ADMIN:SSL",
+        listener__name__admin__ssl__client__auth=client_auth,
+    )
+    monkeypatch.setattr(admin, "is_loopback", lambda host: False)
+    access = NameAccess(is_restricted=True)
+    async with serving(Port(tls=BrokerTls(settings).admin, access=access)) as port:
+        request = await scrape(port, admin_client_context(settings))
+    assert request.hides_names == (client_auth == "none")

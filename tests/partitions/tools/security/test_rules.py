@@ -108,7 +108,9 @@ def test_nothing_is_found_in_a_closed_cluster() -> None:
         ({"authorizer__class__name": ""}, "ACLs are off"),
         ({"super__users": "User:admin;User:ANONYMOUS"}, "without authentication may do everything"),
         ({"allow__everyone__if__no__acl__found": "true"}, "are open to everybody"),
-        ({"admin__listener": "b1.example:9644"}, "reaches admin.listener"),
+        ({"admin__listener": "b1.example:9644", "unsafe__open__admin": "true"}, "reaches admin."),
+        ({"admin__listener": "127.0.0.1:9645", "unsafe__open__admin": "true"}, "reaches admin."),
+        ({"admin__listener": "b1.example:9644", "admin__token": "x" * 16}, "without encryption"),
         ({"store__listener": "b1.example:2380"}, "reaches store.listener"),
         ({"store__listener": "b1.example:2380", "store__secret": "x"}, "store.listener has no enc"),
         ({"store__etcd__listener": "b1.example:2379"}, "reaches store.etcd.listener"),
@@ -145,6 +147,7 @@ def test_what_is_open_on_a_broker_is_found(changes: dict[str, str], part: str) -
             "listeners": "SECURE://127.0.0.1:9093",
             "listener__security__protocol__map": "SECURE:PLAINTEXT",
         },
+        {"admin__listener": "b1.example:9644"},
         {"listener__security__protocol__map": "SECURE:SSL", "ssl__client__auth": "required"},
         {
             "listener__security__protocol__map": "SECURE:SSL",
