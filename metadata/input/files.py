@@ -53,8 +53,8 @@ RECORDS: Final = FileKind("a record", 64 * MIB)
 HISTORY: Final = FileKind("a history", 64 * MIB)
 
 _MARK: Final = codecs.BOM_UTF8
-_MARKED_TEXT: Final = re.compile("\ufeff[^\0\ufffd]*?[\t-~]")
-"""A byte order mark, and valid characters up to the first one of ASCII, such as a line end."""
+_MARKED_TEXT: Final = re.compile(r"\ufeff(?=.*[\t-~])[^\0\ufffd]*?(?:[\n\r]|\Z)")
+"""A byte order mark, and a valid first line with a character of ASCII, which may be its end."""
 _DOTTED_KEY: Final = re.compile(
     r"""(?>\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+){2,}+"""
 )
@@ -327,7 +327,7 @@ def _without_mark(chunks: Iterator[bytes]) -> Iterator[bytes]:
 
 def _refuse_wide_text(start: bytes) -> None:
     for encoding in ("UTF-16-LE", "UTF-16-BE", "UTF-32-LE", "UTF-32-BE"):
-        if _MARKED_TEXT.match(start.decode(encoding, "replace")):
+        if _MARKED_TEXT.match(codecs.getincrementaldecoder(encoding)("replace").decode(start)):
             raise _Unreadable(f"this is {encoding}; save it as UTF-8")
 
 

@@ -92,6 +92,19 @@ def test_a_wide_encoding_is_refused_before_its_first_line(encoding, text, end):
         next(files.lines(io.BytesIO(data), SMALL, binary=True))
 
 
+@pytest.mark.parametrize("data", [b"\xff\xfeA\0\0\xdc\x01\x02", b"\xfe\xff\0A\0\0\x01\x02"])
+def test_bytes_that_only_begin_like_a_wide_text_pass(data):
+    assert list(files.lines(io.BytesIO(data + b"\n"), SMALL, binary=True)) == [data]
+
+
+@pytest.mark.parametrize("encoding", REFUSED)
+@pytest.mark.parametrize("start", ["a", "ab"])
+def test_a_wide_text_is_refused_wherever_its_sample_cuts_a_long_line(encoding, start):
+    data = saved(start + "\N{GRINNING FACE}" * 600, encoding, "\n")
+    with pytest.raises(InvalidFile, match="save it as UTF-8"):
+        next(files.lines(io.BytesIO(data), files.RECORDS, binary=True))
+
+
 def test_endless_input_is_refused():
     with pytest.raises(InvalidFile, match="larger than"):
         files.read_bytes("/dev/zero", SMALL)
