@@ -80,6 +80,8 @@ def test_records_are_sent_and_read_with_the_options_of_rpk_and_kcat(quorate, moc
         ("topic purge orders", "`quorate topic trim TOPIC --everything`"),
         ("topic --bootstrap-server a:1 --create --topic t", "`quorate topic create TOPIC`"),
         ("topic alter orders --partitions 3", "topic add-partitions TOPIC --total N"),
+        ("config get retention.ms", "Use `quorate config describe SETTING`.\n"),
+        ("profile set prod", "Use `quorate profile alter NAME`.\n"),
         ("help topik", "Did you mean 'topic'?"),
         ("topic list --brokers a:1", "Use --bootstrap.\n"),
         ("--brokers a:1 topic list", "Put --bootstrap after the whole command."),
