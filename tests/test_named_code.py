@@ -20,8 +20,6 @@ from tests.releases import PACKAGES, ROOT
 from tests.releases.protection import protected_modules
 from tests.releases.spellings import sources
 
-pytestmark = pytest.mark.filterwarnings("ignore:(raftlog|metadata).* is deprecated")
-
 DOTTED = rf"(?:{'|'.join((*PACKAGES, 'tests', 'bench', 'docs.generators'))})(?:\.\w+)+"
 NO_CODE = re.compile(
     r"metadata\.(authentication|authorizer|broker|log|max|name|recovery|request|version)\b"

@@ -10,7 +10,6 @@ import builtins
 import inspect
 import re
 import sys
-import warnings
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -133,9 +132,8 @@ def load_exports(app: Sphinx, page: str, source: list[str]) -> None:
             and getattr(thing, "__module__", "") == module.__name__
             and not name.startswith("_")
         ]
-        with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
-            for name in members.setdefault("__all__", defined):
-                members[name] = getattr(module, name)
+        for name in members.setdefault("__all__", defined):
+            members[name] = getattr(module, name)
 
 
 def adapt_docstring(

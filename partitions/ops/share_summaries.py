@@ -1,8 +1,6 @@
 """Fetches what only the coordinators of share groups know, for the brokers that export their lag.
 
-    summarize_share_groups  []  ->  [[live group, ...], [[group, topic id, first size], ...]]
-
-A broker before 0.9.0 lacks the call. Its groups count as empty, and as having no added partitions.
+summarize_share_groups  []  ->  [[live group, ...], [[group, topic id, first size], ...]]
 """
 
 from __future__ import annotations

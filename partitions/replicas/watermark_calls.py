@@ -12,7 +12,7 @@ from raftlog.time_slices import slices
 
 OPERATION: Final = "high_watermarks"
 LOG_STARTS: Final = "log_starts"
-"""The RPC for log start offsets by Raft group. Releases before 0.5.0 answer it with an error."""
+"""The RPC for log start offsets by Raft group."""
 ASK_US: Final = 1_000_000
 CALL_PARTITIONS: Final = 2000
 UNKNOWN: Final = -1

@@ -93,7 +93,7 @@ class RebalancesRow(TypedDict):
     window_s: int
     last: LastRebalanceRow | None
     causes: list[RebalanceCauseRow]
-    """The most frequent first. Coordinators before 0.7.0 tell none."""
+    """The most frequent first."""
 
 
 class BelowStartRow(TypedDict):
