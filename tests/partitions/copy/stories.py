@@ -278,7 +278,7 @@ async def trimmed_records_only_come_back_on_request(site):
 
 @story
 async def old_records_do_not_expire(site):
-    await site.topic("t", 1, {"retention.ms": "5000"})
+    await site.topic("t", 1, {"retention.ms": "5000", "retention.basis": "timestamp"})
     await site.write("t", b"a")
     await site.backup()
     await site.sleep(6 * SECOND_US)
