@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import secrets
+from contextlib import suppress
 from typing import Any
 
 import click
 
 from cli.input.passwords import read_password
 from cli.shared_options import Target, dry_run_option, output_option, target_options
-from cli.terminal.output import emit_record, emit_rows
+from cli.terminal.output import emit_record, emit_rows, note
 from metadata.cluster.scram_credentials import (
     ITERATIONS_MAX,
     ITERATIONS_MIN,
@@ -17,7 +18,8 @@ from metadata.cluster.scram_credentials import (
     ScramMechanism,
 )
 from metadata.input.text import hint
-from partitions.tools.errors import AlreadyExists, NotFound
+from partitions.tools.errors import AlreadyExists, Failed, NotFound
+from partitions.tools.words import counted
 
 GENERATED_BYTES = 18
 TITLES = tuple([mechanism.title for mechanism in ScramMechanism])
@@ -85,12 +87,17 @@ def create(
     target: Target,
 ) -> None:
     """Create a user who authenticates with a password."""
+    from partitions.tools.security.typed_acls import typed_name
+
+    name = typed_name(name, "user")
     if name in _credentials(target):
         raise AlreadyExists(f"user {name!r} already exists: {hint('quorate user passwd', name)}")
     password = _password(generate)
     wanted = dict.fromkeys(mechanisms or TITLES, iterations)
     _set(target, name, wanted, password)
     _tell(output, name, password, generate)
+    if acls := _acls(target, name):
+        note(f"quorate: the new user has the {acls} stored for that name")
 
 
 @user.command(epilog="Example: quorate user passwd alice < password.txt")
@@ -127,6 +134,22 @@ def delete(name: str, dry_run: bool, output: str, target: Target) -> None:
     if not dry_run:
         run(target, remove, name, mechanisms)
     emit_record(output, {"user": name, "outcome": "would be deleted" if dry_run else "deleted"})
+    if acls := _acls(target, name):
+        note(
+            f"quorate: whoever gets this name next also gets its {acls}, unless you run "
+            f"{hint('quorate acl delete', f'User:{name}')}"
+        )
+
+
+def _acls(target: Target, name: str) -> str:
+    """Count a user's ACLs in words. The text is empty if there are none."""
+    from partitions.tools.admin.connecting import run
+    from partitions.tools.security.acls import count_of_user
+
+    with suppress(Failed):  # A user who has deleted themselves can no longer log in.
+        if count := run(target, count_of_user, name):
+            return counted(count, "ACL")
+    return ""
 
 
 def _credentials(target: Target) -> dict[str, dict[str, int]]:

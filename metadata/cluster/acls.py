@@ -54,6 +54,21 @@ class AclOperation(IntEnum):
     TWO_PHASE_COMMIT = 15
 
 
+OPERATIONS_ON: Final[Mapping[AclResourceType, tuple[AclOperation, ...]]] = {
+    AclResourceType[resource]: tuple([AclOperation[name] for name in names.split()])
+    for resource, names in {
+        "TOPIC": "READ WRITE CREATE DELETE ALTER DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS",
+        "GROUP": "READ DELETE DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS",
+        "CLUSTER": "CREATE ALTER DESCRIBE CLUSTER_ACTION DESCRIBE_CONFIGS ALTER_CONFIGS "
+        "IDEMPOTENT_WRITE",
+        "TRANSACTIONAL_ID": "WRITE DESCRIBE TWO_PHASE_COMMIT",
+        "DELEGATION_TOKEN": "DESCRIBE",
+        "USER": "CREATE_TOKENS DESCRIBE_TOKENS",
+    }.items()
+}
+"""The operations that Kafka's requests can need, by the type of resource."""
+
+
 class PatternType(IntEnum):
     """Says whether an ACL's resource name is a whole name or a prefix."""
 

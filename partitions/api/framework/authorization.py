@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from metadata.cluster.acls import OPERATIONS_ON
 from partitions.api.framework.context import RequestContext
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import (
@@ -30,33 +31,6 @@ PLACE: Final = "check of rights"
 NOT_ASKED = -(2**31)
 """A response has this value in place of the authorized operations if the client did not request
 them."""
-
-_CLUSTER_OPERATIONS = (
-    Operation.CREATE,
-    Operation.ALTER,
-    Operation.DESCRIBE,
-    Operation.CLUSTER_ACTION,
-    Operation.DESCRIBE_CONFIGS,
-    Operation.ALTER_CONFIGS,
-    Operation.IDEMPOTENT_WRITE,
-)
-_TOPIC_OPERATIONS = (
-    Operation.READ,
-    Operation.WRITE,
-    Operation.CREATE,
-    Operation.DELETE,
-    Operation.ALTER,
-    Operation.DESCRIBE,
-    Operation.DESCRIBE_CONFIGS,
-    Operation.ALTER_CONFIGS,
-)
-_GROUP_OPERATIONS = (
-    Operation.READ,
-    Operation.DELETE,
-    Operation.DESCRIBE,
-    Operation.DESCRIBE_CONFIGS,
-    Operation.ALTER_CONFIGS,
-)
 
 
 @dataclass(slots=True)
@@ -108,19 +82,18 @@ class Access:
         it may not describe the cluster."""
         if not self.is_allowed(context, Operation.DESCRIBE, CLUSTER):
             return 0
-        return self._bits(context, CLUSTER, _CLUSTER_OPERATIONS)
+        return self._bits(context, CLUSTER)
 
     def operations_on_topic(self, context: RequestContext, name: str) -> int:
         """Return the client's allowed operations on a topic as a bit field (KIP-430)."""
-        return self._bits(context, topic_resource(name), _TOPIC_OPERATIONS)
+        return self._bits(context, topic_resource(name))
 
     def operations_on_group(self, context: RequestContext, group_id: str) -> int:
         """Return the client's allowed operations on a group as a bit field (KIP-430)."""
-        return self._bits(context, group_resource(group_id), _GROUP_OPERATIONS)
+        return self._bits(context, group_resource(group_id))
 
-    def _bits(
-        self, context: RequestContext, resource: Resource, operations: Iterable[Operation]
-    ) -> int:
+    def _bits(self, context: RequestContext, resource: Resource) -> int:
+        operations = OPERATIONS_ON[resource.kind]
         allowed = [each for each in operations if self.is_allowed(context, each, resource)]
         return sum(1 << each for each in allowed)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 from enum import IntEnum
 from typing import Final
 
@@ -15,7 +16,7 @@ from metadata.cluster.acls import (
     PatternType,
 )
 from partitions import wire
-from partitions.client import ANY, CONTROLLER, Client
+from partitions.client import ANY, CONTROLLER, Client, ClientError
 from partitions.client.acls import create_request, delete_request, describe_request
 from partitions.errors import ErrorCode
 from partitions.tools.admin.connecting import doing
@@ -48,6 +49,14 @@ async def matching(client: Client, wanted: Iterable[AclFilter]) -> list[Acl]:
     return list(dict.fromkeys([acl for each in wanted for acl in await listed(client, each)]))
 
 
+async def count_of_user(client: Client, user: str) -> int:
+    """Return how many ACLs name a user. It follows a change that has succeeded, so the result is 0
+    if they cannot be listed."""
+    with suppress(ClientError, Failed):
+        return len(await listed(client, AclFilter(principal=f"User:{user}")))
+    return 0
+
+
 async def add(client: Client, acls: list[Acl]) -> None:
     """Add ACLs of one principal."""
     with doing(f"adding an ACL for {acls[0].principal}"):
@@ -73,14 +82,15 @@ def described(acl: Acl) -> dict[str, str]:
     """Format an ACL as a row of `quorate acl list`."""
     return {
         "principal": acl.principal,
-        "permission": _word(AclPermission, acl.permission),
-        "operation": _word(AclOperation, acl.operation),
-        "resource": _word(AclResourceType, acl.resource_type),
+        "permission": word(AclPermission, acl.permission),
+        "operation": word(AclOperation, acl.operation),
+        "resource": word(AclResourceType, acl.resource_type),
         "name": acl.resource_name,
-        "pattern": _word(PatternType, acl.pattern_type),
+        "pattern": word(PatternType, acl.pattern_type),
         "host": acl.host,
     }
 
 
-def _word(kind: type[IntEnum], number: int) -> str:
+def word(kind: type[IntEnum], number: int) -> str:
+    """Spell one of Kafka's codes as the commands do, such as `describe-configs`."""
     return next((x.name.lower().replace("_", "-") for x in kind if x == number), "unknown")

@@ -134,6 +134,10 @@ async def alter(
     from partitions import wire
     from partitions.client import CONTROLLER
 
+    if any(value is not None for value in changes.values()):
+        for name in filter(None, entity):
+            if name != name.strip() or not name.isprintable():
+                raise Invalid(f"{name[:80]!r} has a space around it or an invisible character")
     entry = wire.alter_client_quotas.RequestEntryData(
         entity=[
             wire.alter_client_quotas.EntityData(entity_type=kind, entity_name=name or None)

@@ -38,7 +38,7 @@ def test_acls_without_effect_are_created_with_a_warning(site):
     assert IGNORED in site.command("acl create Group:x --deny --produce t").err
     assert "no wildcard" in site.command("acl create Group:* --produce t").err
     assert "name is missing" in site.command("acl create Group: --produce t").err
-    assert "names a user" in site.command("acl create group:x --produce t").err
+    assert principals(site, "acl create group:x --produce t") == ["Group:x"]
     site.admin("acl create User:Group:y --produce t")
     found = site.command("security check").out
     assert f"{IGNORED}: Group:x" in found and "User:Group:y" in found

@@ -11,6 +11,7 @@ from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, u
 from cli.servers.console.views import forms
 from cli.servers.console.visit import Visit
 from metadata.cluster.acls import (
+    WILDCARD,
     Acl,
     AclFilter,
     AclOperation,
@@ -22,8 +23,9 @@ from metadata.cluster.scram_credentials import ITERATIONS_USUAL, ScramMechanism
 from partitions.tools.errors import Denied
 from partitions.tools.security import acls, quotas, users
 from partitions.tools.security.collector import ignored_groups
+from partitions.tools.security.typed_acls import EVERYBODY, typed_acl, typed_name
+from partitions.tools.words import counted
 
-CLUSTER: Final = "kafka-cluster"
 DEFAULT: Final = "(default)"
 
 
@@ -56,13 +58,16 @@ async def list_users(visit: Visit) -> Data:
 @routes.action("/users")
 async def create_user(visit: Visit) -> Done:
     """Create a user with credentials for both SCRAM mechanisms."""
-    name = forms.required(visit, "name", "the user a name")
+    name = typed_name(forms.required(visit, "name", "the user a name"), "user")
     password = forms.required(visit, "password", "a password")
     if name in await users.credentials(visit.client):
         raise ViewRefused(f"User {name} already exists.", 409)
     wanted = {each.title: ITERATIONS_USUAL for each in ScramMechanism}
     await users.set_password(visit.client, name, wanted, password)
-    return Done(f"User {name} is created.", url("/users"))
+    text = f"User {name} is created."
+    if count := await acls.count_of_user(visit.client, name):
+        text += f" It has the {counted(count, 'ACL')} stored for that name."
+    return Done(text, url("/users"))
 
 
 async def _mechanisms(visit: Visit, user: str) -> dict[str, int]:
@@ -93,7 +98,8 @@ async def delete_user(visit: Visit, user: str) -> Done:
 
 @routes.page("/rules", "acls.html")
 async def list_acls(visit: Visit) -> Data:
-    """List all ACLs. `is_on` in the result is false if the cluster has authorization turned off."""
+    """List all ACLs, or with `user` those of that user and of everybody. `is_on` in the result is
+    false if the cluster has authorization turned off."""
 
     async def listed() -> list[dict[str, str]] | None:
         try:
@@ -105,6 +111,8 @@ async def list_acls(visit: Visit) -> Data:
         return sorted(map(acls.described, found), key=lambda row: [*row.values()])
 
     rows = await visit.shared(("rules",), listed)
+    if rows and (user := visit.text("user")):
+        rows = [row for row in rows if row["principal"] in (f"User:{user}", EVERYBODY)]
     return {
         "is_on": rows is not None,
         "rules": visit.paged(forms.searched(visit, rows or [], lambda x: " ".join(x.values()))),
@@ -112,26 +120,23 @@ async def list_acls(visit: Visit) -> Data:
     }
 
 
-def _acl(visit: Visit) -> Acl:
-    numbers = {name: own[forms.choice(visit, name, own)] for name, own in CHOICES.items()}
-    principal = forms.required(visit, "principal", "a user, Group:NAME, or * for everybody")
-    is_cluster = numbers["resource"] == AclResourceType.CLUSTER
-    return Acl(
-        numbers["resource"],
-        CLUSTER if is_cluster else forms.required(visit, "name", "a name, or * for all"),
-        numbers["pattern"],
-        principal if ":" in principal else f"User:{principal}",
-        visit.text("host") or "*",
-        numbers["operation"],
-        numbers["permission"],
-    )
+def _chosen(visit: Visit, field: str) -> int:
+    return CHOICES[field][forms.choice(visit, field, CHOICES[field])]
 
 
 @routes.action("/rules")
 async def add_acl(visit: Visit) -> Done:
     """Create the ACL that the form describes, with the permissions of the console's user."""
     forms.required(visit, "operation", "an operation")
-    acl = _acl(visit)
+    acl = typed_acl(
+        forms.required(visit, "principal", "a user, Group:NAME, or * for everybody"),
+        AclPermission(_chosen(visit, "permission")),
+        AclOperation(_chosen(visit, "operation")),
+        AclResourceType(_chosen(visit, "resource")),
+        visit.text("name"),
+        PatternType(_chosen(visit, "pattern")),
+        visit.text("host").strip() or WILDCARD,
+    )
     await acls.add(visit.client, [acl])
     text = f"The ACL for {acl.principal} is added."
     for warning in await ignored_groups(visit.client, [acl.principal]):
@@ -141,8 +146,16 @@ async def add_acl(visit: Visit) -> Done:
 
 @routes.action("/rules/delete", confirm="principal")
 async def delete_acl(visit: Visit) -> Done:
-    """Remove exactly one ACL."""
-    acl = _acl(visit)
+    """Remove exactly one ACL, whose fields come from its row in the list."""
+    acl = Acl(
+        _chosen(visit, "resource"),
+        visit.text("name"),
+        _chosen(visit, "pattern"),
+        forms.required(visit, "principal", "the principal"),
+        visit.text("host") or WILDCARD,
+        _chosen(visit, "operation"),
+        _chosen(visit, "permission"),
+    )
     if not await acls.remove(visit.client, acl.principal, [AclFilter(*acl)]):
         raise ViewRefused(f"{acl.principal} no longer has this ACL.", 404)
     return Done(f"The ACL for {acl.principal} is deleted.", url("/rules"))

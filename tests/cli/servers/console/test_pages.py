@@ -542,7 +542,7 @@ async def test_dead_letters_are_replayed(console):
 @pytest.mark.soak
 async def test_users_acls_and_quotas(secure):
     await secure.log_in("admin")
-    acl = {"principal": "User:a/b", "operation": "read", "resource": "topic", "name": MARKUP}
+    acl = {"principal": "User:a/b", "operation": "read", "resource": "group", "name": MARKUP}
     acl |= {"permission": "allow", "pattern": "prefixed", "host": "*"}
     quota = {"user": "(default)", "client_id": MARKUP, "quota": "producer_byte_rate"}
     await done(secure, "/users", name=MARKUP, password="secret")
@@ -579,6 +579,23 @@ async def test_an_acl_for_a_group(secure):
     assert "ACLs for groups have no effect" in await done(secure, "/rules", **acl)
     assert (await secure.data("/rules"))["rules"]["rows"] == [acl]
     await done(secure, "/rules/delete", **acl, confirm="Group:a")
+
+
+async def test_an_acl_is_added_as_it_was_meant_and_listed_for_its_user(secure):
+    await secure.log_in("admin")
+    acl = {"operation": "read", "resource": "topic", "name": "orders ", "permission": "deny"}
+    for principal in ("user:al ", "alice", "everybody"):
+        await done(secure, "/rules", **acl, principal=principal)
+    assert "No topic" in await refused(secure, "/rules", **acl | {"name": "a b"}, principal="al")
+    rows = (await secure.data("/rules?user=al"))["rules"]["rows"]
+    assert [(x["principal"], x["name"]) for x in rows] == [
+        ("User:*", "orders"),
+        ("User:al", "orders"),
+    ]
+    assert "has the 1 ACL" in await done(secure, "/users", name=" al", password="secret")
+    quota = {"user": "al ", "quota": "producer_byte_rate", "limit": "1MB/s"}
+    assert "space" in await refused(secure, "/quotas", **quota)
+    assert "Show all ACLs" in (await secure.get("/rules?user=al&q=none")).text
 
 
 async def test_everything_is_done_as_the_user(secure):
