@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import hmac
+from collections.abc import Container
 from enum import IntEnum
 from typing import Final
 
@@ -67,3 +68,8 @@ def credential(
         hashlib.new(mechanism.hash, client_key).digest(),
         hmac.digest(salted_password, b"Server Key", mechanism.hash),
     )
+
+
+def has_password(credentials: Container[tuple[str, int]], user: str) -> bool:
+    """Return whether a user has credentials for any SCRAM mechanism."""
+    return any((user, mechanism) in credentials for mechanism in ScramMechanism)

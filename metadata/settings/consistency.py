@@ -8,6 +8,7 @@ from typing import Any
 from metadata.input.certificates import conversion
 from metadata.settings.addresses import Endpoint, parse_address, require_reachable
 from metadata.settings.authentication import SASL_PROTOCOLS, authentication_problems
+from metadata.settings.client_certificates import ignored_requirements
 from metadata.settings.definition import ConfigValue
 from metadata.settings.effective import BrokerLayers, broker_value, group_limits, group_value
 from metadata.settings.groups import OF_ONE_GROUP
@@ -23,6 +24,7 @@ ETCD = "ETCD"
 """Security protocols and TLS settings refer to `store.etcd.listener` by this listener name."""
 STORE = "STORE"
 """Security protocols and TLS settings refer to `store.listener` by this listener name."""
+_OTHER_PORTS = {ADMIN: "admin.listener", ETCD: "store.etcd.listener", STORE: "store.listener"}
 DEAD_LETTERS = "errors.deadletterqueue.topic.name"
 DEAD_LETTER_PREFIX = f"{DEAD_LETTERS}.prefix"
 HEARTBEATS, SESSIONS = ".heartbeat.interval.ms", ".session.timeout.ms"
@@ -35,6 +37,7 @@ def inconsistencies(values: Mapping[str, ConfigValue]) -> list[str]:
         *_http_security(values),
         *_store_security(values),
         *_peer_security(values),
+        *ignored_requirements(values, _protocols_of_ports(values)),
         *_orders(values),
         *worker_problems(values),
     ]
@@ -96,6 +99,14 @@ def _addresses(values: Mapping[str, Any]) -> Iterator[str]:
     yield from _shared_ports(values)
 
 
+def _protocols_of_ports(values: Mapping[str, Any]) -> dict[str, str | None]:
+    protocols = protocols_of(values)
+    found: dict[str, str | None] = {"PEER": values["security.inter.broker.protocol"]}
+    for name, setting in _OTHER_PORTS.items():
+        found[name] = protocols.get(name, "PLAINTEXT") if values[setting] else None
+    return found | {each.name: protocols.get(each.name) for each in values["listeners"]}
+
+
 def _certificates(
     values: Mapping[str, Any], listener: str, protocol: str, *, verifies: bool = False
 ) -> Iterator[str]:
@@ -132,8 +143,7 @@ def _certificates(
 
 def _http_security(values: Mapping[str, Any]) -> Iterator[str]:
     protocols = protocols_of(values)
-    ports = {ADMIN: "admin.listener", ETCD: "store.etcd.listener", STORE: "store.listener"}
-    for name, setting in ports.items():
+    for name, setting in _OTHER_PORTS.items():
         protocol = protocols.get(name, "PLAINTEXT")
         if not values[setting] or protocol == "PLAINTEXT":
             continue

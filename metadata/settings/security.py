@@ -31,6 +31,8 @@ from metadata.settings.definition import (
 
 TLS_VERSIONS: Final = ("TLSv1.2", "TLSv1.3")
 MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI")
+AUTHORIZER: Final = "authorizer.class.name"
+SHARED_NAMES: Final = "unsafe.shared.user.names"
 AUTHORIZERS: Final = (
     "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "kafka.security.authorizer.AclAuthorizer",
@@ -121,6 +123,7 @@ TLS: Final = (
         "Whether clients present a certificate. On an SSL listener, its subject becomes the "
         "client's principal. A SASL_SSL listener only uses this setting with its prefix, "
         "`listener.name.NAME.`.",
+        kafka_note="A broker does not start if `required` would be ignored.",
     ),
     ConfigDef(
         "ssl.enabled.protocols",
@@ -251,16 +254,16 @@ LDAP: Final = (
         "sasl.plain.ldap.user.memberof.attribute",
         string(None, Pattern(r"[A-Za-z][A-Za-z0-9-]{0,255}", "the name of an attribute")),
         "The attribute of a user's entry that names its [groups](../operate/acls.md#groups-of-"
-        "users), usually `memberOf`. It needs `sasl.plain.ldap.user.search.base`. Not set: users "
-        "have no groups.",
+        "users), usually `memberOf`. It needs `sasl.plain.ldap.user.search.base`, and the "
+        "pattern below. Not set: users have no groups.",
         kafka=False,
     ),
     ConfigDef(
         "sasl.plain.ldap.user.memberof.attribute.pattern",
         string(None, Pattern(r"[^\x00-\x1f]{1,1000}", "a regular expression")),
         "Only the values of that attribute that this Java regular expression matches count, and "
-        "`$1` is the group's name: `(?i)cn=(.*),ou=kafka,dc=example,dc=org`. Not set: all count, "
-        "and the name is the first value of the DN.",
+        "`$1` is the group's name: `(?i)cn=([^,]*),ou=groups,dc=example,dc=org`. For an attribute "
+        "with plain names, use `(.*)`.",
         kafka=False,
     ),
     ConfigDef(
@@ -395,17 +398,28 @@ FAILED_AUTHENTICATIONS: Final = (
 )
 AUTHORIZATION: Final = (
     ConfigDef(
-        "authorizer.class.name",
+        AUTHORIZER,
         string("", OneOfWords(("", *AUTHORIZERS))),
-        "Empty: every client may do everything. With one of Kafka's authorizers, ACLs "
-        "apply (`quorate acl`).",
+        "With one of Kafka's authorizers, ACLs apply (`quorate acl`). Without one, every client "
+        "may use all topics and groups. If the cluster has ACLs, a broker only runs without an "
+        "authorizer if this is explicitly set to the empty string.",
+        kafka_note="Kafka ignores the stored ACLs if it is not set.",
     ),
     ConfigDef(
         "super.users",
         Values(
             ConfigType.LIST, "", Parsed(_principals, "a list of User:NAME, separated by semicolons")
         ),
-        "Principals that may do everything.",
+        "Principals that may do everything. Without an authorizer, they are the only users who "
+        "may change other users after logging in.",
+    ),
+    ConfigDef(
+        SHARED_NAMES,
+        Values(ConfigType.LIST, "", Parsed(_words, "a list of user names, or *")),
+        "Users with a SCRAM password who may also log in by a token, LDAP or Kerberos, while they "
+        "[move from one to the other](../operate/authentication.md#one-name-is-one-user). `*`: "
+        "all.",
+        kafka=False,
     ),
     ConfigDef(
         "allow.everyone.if.no.acl.found",

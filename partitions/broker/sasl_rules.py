@@ -8,7 +8,7 @@ from typing import Any, Final
 import structlog
 
 from metadata.cluster.image import MetadataImage
-from metadata.cluster.scram_credentials import BY_TITLE
+from metadata.cluster.scram_credentials import BY_TITLE, has_password
 from metadata.settings import BrokerSettings
 from metadata.settings.authentication import (
     SASL_PROTOCOLS,
@@ -17,11 +17,18 @@ from metadata.settings.authentication import (
     plain_passwords,
 )
 from metadata.settings.authentication.java_regex import JavaPattern
+from metadata.settings.security import SHARED_NAMES
 from partitions.security.sasl.authentication import EnabledMechanism, SaslRules
 from partitions.security.sasl.exchange import Authenticated
 from partitions.security.sasl.gssapi import GssapiExchange
 from partitions.security.sasl.ldap import LdapExchange, LdapUsers
-from partitions.security.sasl.ldap_entries import LdapSearch, by_dn, by_search, group_search
+from partitions.security.sasl.ldap_entries import (
+    LdapSearch,
+    by_dn,
+    by_search,
+    group_search,
+    user_search,
+)
 from partitions.security.sasl.oauthbearer import OauthBearerExchange
 from partitions.security.sasl.plain import PlainExchange
 from partitions.security.sasl.scram import ScramExchange
@@ -80,14 +87,24 @@ def _mechanism(
         return EnabledMechanism(
             lambda: ScramExchange(scram, image, reactor.random.randbytes(NONCE_BYTES).hex())
         )
+    may_be = _free_names(settings, image)
     if name == "OAUTHBEARER":
-        return _oauthbearer(settings, listener, reactor)
+        return _oauthbearer(settings, listener, reactor)._replace(may_be=may_be)
     if name == "GSSAPI":
-        return _gssapi(settings, listener)
+        return _gssapi(settings, listener)._replace(may_be=may_be)
     if settings.of_listener(listener, "sasl.plain.ldap.url", name) is not None:
-        return _ldap(settings, listener, reactor)
+        return _ldap(settings, listener, reactor)._replace(may_be=may_be)
     passwords = plain_passwords(str(settings.of_listener(listener, "sasl.jaas.config", name)))
     return EnabledMechanism(lambda: PlainExchange(passwords))
+
+
+def _free_names(settings: BrokerSettings, image: Image) -> Callable[[str], bool]:
+    """Return the test for names that come from another system, where others choose them."""
+    shared = settings.values[SHARED_NAMES]
+    assert isinstance(shared, tuple)
+    return lambda user: (
+        "*" in shared or user in shared or not has_password(image().credentials, user)
+    )
 
 
 def _ldap(settings: BrokerSettings, listener: str, reactor: Reactor) -> EnabledMechanism:
@@ -110,10 +127,10 @@ def _ldap(settings: BrokerSettings, listener: str, reactor: Reactor) -> EnabledM
     attribute, pattern = value("user.memberof.attribute"), value("user.memberof.attribute.pattern")
     groups_of, source = None, ""
     if attribute is not None:
-        groups_of = group_search(server, search, attribute, pattern and JavaPattern(pattern))
-        source = f"the LDAP attribute {attribute.lower()}"
-        source += f" with the pattern {pattern}" if pattern else ""
-    users = LdapUsers(check, reactor.now_us, key, groups_of)
+        groups_of = group_search(server, search, attribute, JavaPattern(pattern))
+        source = f"the LDAP attribute {attribute.lower()} with the pattern {pattern}"
+    find = user_search(server, search) if value("dn") is None else None
+    users = LdapUsers(check, reactor.now_us, key, groups_of, find)
     return EnabledMechanism(lambda: LdapExchange(users), group_source=source)
 
 

@@ -19,6 +19,7 @@ from metadata.rpc import Rpc
 from metadata.settings import ConfigEntry, TopicEntries, broker_entries, group_entries
 from metadata.settings.brokers import DEFAULT_REPLICATION_FACTOR
 from metadata.settings.effective import ConfigSource, with_default
+from metadata.settings.security import AUTHORIZER
 from partitions.api import SessionServices, registry
 from partitions.api.admin.new_delay_topics import NewDelayTopics
 from partitions.api.admin.services import AdminServices
@@ -46,6 +47,7 @@ from partitions.api.framework.services import (
 )
 from partitions.api.framework.topic_creation import TopicCreation
 from partitions.api.request_log import RequestLog
+from partitions.api.security.missing_authorizers import MissingAuthorizers
 from partitions.api.security.services import SecurityServices
 from partitions.api.share_groups.dead_letters import DeadLetterAccess
 from partitions.api.share_groups.services import ShareServices
@@ -482,7 +484,17 @@ class BrokerServices:
             client_traffic=ClientTraffic(reactor.now_us),
         )
         authentications = Authentications(reactor, timeouts, listeners)
-        self.for_security = SecurityServices(**base, authentications=authentications, calls=calls)
+        self.for_security = SecurityServices(
+            **base,
+            authentications=authentications,
+            calls=calls,
+            super_users=frozenset(live.items("super.users")),
+            missing_authorizers=MissingAuthorizers(
+                rpc,
+                lambda: [n for n, x in image().brokers.items() if n != node_id and not x.fenced],
+                is_missing=AUTHORIZER not in live.layers().static,
+            ),
+        )
         self.for_transactions = TransactionServices(
             **base,
             controller=controller,
@@ -594,7 +606,7 @@ def _share_leader(
 
 
 def _authorizer(settings: LiveSettings, image: Callable[[], MetadataImage]) -> Authorizer:
-    if not settings.text("authorizer.class.name"):
+    if not settings.text(AUTHORIZER):
         return AllowAll()
     everyone = settings.switch("allow.everyone.if.no.acl.found")
     return AclAuthorizer(

@@ -434,9 +434,13 @@ class KafkaSession:
 
     def authenticated(self, principal: Principal) -> None:
         """Record that the client is `principal`, and accept all APIs from now on."""
-        self.principal = principal
         self._bare = False
         self._apis, self._limits = BY_KEY, self._all_limits
+        self.set_principal(principal)
+
+    def set_principal(self, principal: Principal) -> None:
+        """Use `principal`, with its groups, for the requests from now on."""
+        self.principal = principal
         self._meter.groups = principal.groups
         self._meter.renew(principal.name, self._meter.client_id)
 

@@ -92,6 +92,12 @@ def test_further_super_users_do_not_lock_the_admin_out(users):
     assert settings(found)["super.users"] == "User:admin;User:a;User:b"
 
 
+def test_acls_are_turned_off_explicitly_and_the_admin_still_manages_users():
+    found = settings(template("{logins: {enabled: true, accessRules: false}}"))
+    assert (found["authorizer.class.name"], found["super.users"]) == ("", "User:admin")
+    assert "authorizer.class.name" not in settings(template("{}"))
+
+
 @pytest.mark.parametrize("replicas", [1, 4])
 def test_internal_topics_need_no_more_brokers_than_there_are(replicas):
     found = settings(template(f"{{replicas: {replicas}, voters: 1}}"))

@@ -53,6 +53,8 @@ def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SaslBroker]:
         f"{oauth}.jwks.endpoint.url=file://{root / 'keys.json'}",
         f"{oauth}.expected.issuer=tests",
         f"{oauth}.expected.audience=kafka",
+        "super.users=User:admin",
+        "unsafe.shared.user.names=alice",
     )
     first = ("--add-scram", "SCRAM-SHA-256=[name=admin,password=first]")
     with sasl_broker(root, *settings, formatting=first) as made:

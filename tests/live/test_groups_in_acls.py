@@ -107,6 +107,7 @@ def test_with_ldap(tmp_path, tmp_path_factory):
             f"sasl.plain.ldap.url={directory.secure}",
             f"sasl.plain.ldap.ca.location={directory.ca}",
             "sasl.plain.ldap.user.memberof.attribute=memberOf",
+            f"sasl.plain.ldap.user.memberof.attribute.pattern=(?i)cn=(.*),{BASE}",
             f"sasl.plain.ldap.user.search.base={BASE}",
             f"sasl.plain.ldap.bind.dn=cn=broker,{BASE}",
             "sasl.plain.ldap.bind.password=searcher",

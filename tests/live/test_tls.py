@@ -170,6 +170,22 @@ def test_what_is_wrong_with_a_certificate_is_in_the_log(secured: Secured, tmp_pa
         assert reason in logged(secured.broker, partial(connect, client))
 
 
+def test_a_connection_ends_when_its_certificate_expires(secured: Secured, tmp_path: Path) -> None:
+    end = datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=4)
+    brief = write(tmp_path / "brief.pem", AUTHORITY.issue_cert("c.example", not_after=end))
+    host, _, port = secured.broker.closed.rpartition(":")
+
+    def connect() -> None:
+        with (
+            socket.create_connection((host, int(port)), PATIENCE_S) as sock,
+            secured.context(brief).wrap_socket(sock, server_hostname=host) as secure,
+        ):
+            assert secure.recv(1) == b""
+
+    assert "certificate has expired: renew it" in logged(secured.broker, connect)
+    assert datetime.now(UTC) >= end
+
+
 def test_the_log_names_a_protocol_that_is_not_that_of_the_port(secured: Secured) -> None:
     context = secured.context(None)
     context.check_hostname = False

@@ -33,7 +33,7 @@ class Provider(BaseHTTPRequestHandler):
     def do_POST(self):
         self.rfile.read(int(self.headers["Content-Length"]))
         user = base64.b64decode(self.headers["Authorization"].split()[1]).decode().split(":")[0]
-        claims = {"groups": [user.removesuffix("-app")], "aud": "kafka"}
+        claims = {"groups": ["/" + user.removesuffix("-app")], "aud": "kafka"}
         claims |= {"sub": user.encode().hex(), "preferred_username": f"service-account-{user}"}
         claims |= {"iss": "http://127.0.0.1:8000/realms/company", "exp": int(time.time()) + 3600}
         self.answer({"access_token": jwt.encode({"alg": "RS256", "kid": "1"}, claims, KEY)})

@@ -96,6 +96,12 @@ def _ldap(values: Mapping[str, Any], listener: str) -> Iterator[str]:
             JavaPattern(value(pattern)).replacement("$1", strict=True)
         except ValueError as error:
             yield f"sasl.plain.ldap.{pattern}: {error}"
+    elif is_set("user.memberof.attribute"):
+        yield (
+            f"sasl.plain.ldap.{pattern} is not set, so groups with the same name in different "
+            "parts of the directory would share their permissions. Say where the groups are, as in "
+            "(?i)cn=([^,]*),ou=groups,dc=example,dc=org"
+        )
 
 
 def _plain(listener: str, text: str | None) -> Iterator[str]:

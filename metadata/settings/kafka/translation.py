@@ -45,9 +45,9 @@ _WITHOUT_MEANING: Final = frozenset(
 )
 """Values that request nothing (any broker id, no protection), and so are ignored."""
 _LISTS: Final = ("process.roles", LISTENERS, ADVERTISED, PROTOCOLS, CONTROLLERS, VOTERS)
-_POLICY: Final = "log.cleanup.policy"
-"""For this setting an empty value is kept, and not treated as unset: an empty cleanup policy
-retains all records, unlike the default, `delete`."""
+_MAY_BE_EMPTY: Final = ("log.cleanup.policy", "authorizer.class.name")
+"""For these settings an empty value is kept, and not treated as unset. An empty cleanup policy
+retains all records, unlike the default, and an empty authorizer turns off the stored ACLs."""
 _PREFERRED: Final[tuple[tuple[str, ...], ...]] = (
     ("node.id", "broker.id"),
     ("log.dirs", "log.dir"),
@@ -70,7 +70,9 @@ def translate(
     are the settings that the caller puts on top of the result, by quorate's names.
     """
     result = Translation()
-    rest = {name: text.strip() for name, text in given.items() if text.strip() or name == _POLICY}
+    rest = {
+        name: text.strip() for name, text in given.items() if text.strip() or name in _MAY_BE_EMPTY
+    }
     _normalize(rest, result)
     for names in _PREFERRED:
         for name in [name for name in names if name in rest][1:]:

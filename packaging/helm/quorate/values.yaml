@@ -35,6 +35,7 @@ logins:
   enabled:
   admin: admin
   # With authentication, others than the admin may do only what ACLs allow (`quorate acl`).
+  # false turns off the stored ACLs too.
   accessRules: true
 
 tls:

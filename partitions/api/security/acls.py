@@ -8,15 +8,17 @@ misleading.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Any
 
 from metadata.cluster.acls import Acl, AclFilter, acl_text
 from metadata.quorum.controller_operations import CREATE_ACLS, DELETE_ACLS
-from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.context import Answer, CancellablePending, RequestContext, guarded
 from partitions.api.framework.controller_calls import RequestItems, fail
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
+from partitions.pending import Pending
 from partitions.security import CLUSTER, Operation
 from partitions.wire import create_acls, delete_acls, describe_acls
 
@@ -54,7 +56,26 @@ def create(
             items.ask(answers[acl], {"acl": list(acl)}, acl_text(acl))
         results.append(answers[acl])
     body = create_acls.CreateAclsResponse(results=results)
-    return services.calls.forward(context, CREATE_ACLS, {}, items, body, TIMEOUT_MS_MAX)
+    forward = partial(services.calls.forward, context, CREATE_ACLS, {}, items, body, TIMEOUT_MS_MAX)
+    if services.image().acls:
+        return forward()
+    pending = CancellablePending[create_acls.CreateAclsResponse]()
+
+    def found(nodes: list[int]) -> None:
+        if nodes:
+            text = (
+                f"authorizer.class.name is not set on broker {', '.join(map(str, nodes))}: set it "
+                "on all brokers before you create the first ACL"
+            )
+            items.refuse_after(0, ErrorCode.SECURITY_DISABLED, text)
+        answer = forward()
+        if isinstance(answer, Pending):
+            answer.then(pending.resolve)
+        else:
+            pending.resolve(body)
+
+    services.missing_authorizers.find(guarded(context, found))
+    return pending
 
 
 def refuse_create(

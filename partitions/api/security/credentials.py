@@ -17,6 +17,7 @@ from metadata.cluster.scram_credentials import (
     ScramMechanism,
     credential,
     digest_bytes,
+    has_password,
 )
 from metadata.quorum.controller_operations import ALTER_CREDENTIALS
 from partitions.api.framework.context import Answer, RequestContext
@@ -24,7 +25,7 @@ from partitions.api.framework.controller_calls import RequestItems
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
-from partitions.security import CLUSTER, Operation
+from partitions.security import ANONYMOUS, CLUSTER, Operation
 from partitions.wire import alter_user_scram_credentials as altering
 from partitions.wire import describe_user_scram_credentials as describing
 from partitions.wire import export_scram_credentials as exporting
@@ -47,6 +48,7 @@ def alter(
     for user, given in changes.items():
         answer = altering.AlterUserScramCredentialsResult(user=user, error_message=None)
         try:
+            _require_may_change(services, context, user)
             if len({change.mechanism for change in given}) < len(given):
                 raise KafkaError(ErrorCode.DUPLICATE_RESOURCE, "a mechanism is listed twice")
             wanted = [[change.mechanism, _credential(change)] for change in given]
@@ -55,6 +57,22 @@ def alter(
             items.refuse(answer, error.code, error.message)
     body = altering.AlterUserScramCredentialsResponse(results=items.answers)
     return services.calls.forward(context, ALTER_CREDENTIALS, {}, items, body, TIMEOUT_MS_MAX)
+
+
+def _require_may_change(services: SecurityServices, context: RequestContext, user: str) -> None:
+    """Without an authorizer, let a client that has logged in only change its own password, unless
+    it is a super user. A listener without logins is open on purpose."""
+    principal = context.principal
+    if services.access.authorizer.has_acls or principal is ANONYMOUS:
+        return
+    is_own = principal.name == user and has_password(services.image().credentials, user)
+    if not is_own and str(principal) not in services.super_users:
+        services.access.audit.refused(context, Operation.ALTER, CLUSTER)
+        raise KafkaError(
+            ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
+            f"without ACLs, only a super user may create, change or delete other users: add "
+            f"{principal} to super.users on all brokers",
+        )
 
 
 def _changes(request: altering.AlterUserScramCredentialsRequest) -> list[_Change]:
@@ -125,6 +143,7 @@ def import_keys(
     for user, given in users.items():
         answer = importing.ImportedUser(user=user)
         try:
+            _require_may_change(services, context, user)
             wanted = [[number, _keys(each)] for number, each in given.items()]
             items.ask(answer, {"user": user, "changes": wanted}, f"user:{user}")
         except KafkaError as error:

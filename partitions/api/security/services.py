@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from partitions.api.framework.controller_calls import ControllerCalls
 from partitions.api.framework.services import BaseServices
+from partitions.api.security.missing_authorizers import MissingAuthorizers
 from partitions.security.sasl.authentications import Authentications
 
 
@@ -19,3 +20,5 @@ class SecurityServices(BaseServices):
 
     authentications: Authentications
     calls: ControllerCalls
+    super_users: frozenset[str]
+    missing_authorizers: MissingAuthorizers

@@ -11,10 +11,12 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from metadata.settings.security import SHARED_NAMES
 from partitions.security.sasl.exchange import (
     Authenticated,
     BlockingCheck,
     Exchange,
+    Recheck,
     SaslFailed,
     always,
 )
@@ -25,6 +27,10 @@ if TYPE_CHECKING:
 LIFETIME_MS_MAX: Final = 100 * 365 * 86_400_000
 """A session's lifetime is capped at 100 years, because Java clients convert it to nanoseconds in 64
 bits."""
+NAME_IS_TAKEN: Final = (
+    "this name belongs to a SCRAM user. If both are the same person, delete that user, or list the "
+    f"name in {SHARED_NAMES}"
+)
 
 
 class EnabledMechanism(NamedTuple):
@@ -38,6 +44,8 @@ class EnabledMechanism(NamedTuple):
     """The token issuer's public keys for OAUTHBEARER; None for other mechanisms."""
     group_source: str = ""
     """Where the groups of users come from, in words that brokers compare; empty if from nowhere."""
+    may_be: Callable[[str], bool] = lambda user: True
+    """Returns whether this mechanism may give a client this user name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +90,16 @@ class Authentication:
     After SaslFailed the caller must close the connection.
     """
 
-    __slots__ = ("_current", "_exchange", "groups", "is_valid", "mechanism", "rules", "user")
+    __slots__ = (
+        "_current",
+        "_exchange",
+        "groups",
+        "is_valid",
+        "mechanism",
+        "recheck",
+        "rules",
+        "user",
+    )
 
     def __init__(self, rules: SaslRules) -> None:
         self.rules = rules
@@ -92,6 +109,7 @@ class Authentication:
         self.groups: frozenset[str] = frozenset()
         self.is_valid: Callable[[], bool] = always
         """Returns whether the credentials that the client used are still valid."""
+        self.recheck: Recheck | None = None
         self._exchange: Exchange | None = None
         """The exchange that gets the client's next message; None if the client is not
         authenticating."""
@@ -140,8 +158,12 @@ class Authentication:
             )
         if not result.is_valid():
             raise SaslFailed("the user's credentials have just changed", result.user)
+        may_be = self.rules.mechanisms[self.mechanism].may_be
+        if not may_be(result.user):
+            raise SaslFailed(NAME_IS_TAKEN, result.user)
         self._exchange = None
-        self.user, self.groups, self.is_valid = result.user, result.groups, result.is_valid
+        self.user, self.groups, self.recheck = result.user, result.groups, result.recheck
+        self.is_valid = lambda: result.is_valid() and may_be(result.user)
         return SaslStep(result.answer, done=True, lifetime_ms=self._lifetime_ms(result, wall_ms))
 
     def _lifetime_ms(self, accepted: Authenticated, wall_ms: int) -> int | None:

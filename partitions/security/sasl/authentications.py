@@ -2,7 +2,7 @@
 
 A new connection has a limited time to authenticate. A connection whose session has expired may only
 be used to re-authenticate, as in Kafka. A connection whose user was deleted, or has a new password,
-is closed.
+is closed. So is one whose user has left the directory (`rechecks`).
 
 Checks of credentials that block, such as LDAP binds, are passed to the callback `run_blocking`,
 which runs them in threads.
@@ -17,7 +17,14 @@ from metadata.cluster.image import MetadataImage
 from partitions.pending import Pending
 from partitions.security.authorizer import Principal
 from partitions.security.sasl.authentication import Authentication, SaslRules, SaslStep
-from partitions.security.sasl.exchange import Authenticated, BlockingCheck, NotReady, SaslFailed
+from partitions.security.sasl.exchange import (
+    Authenticated,
+    BlockingCheck,
+    Done,
+    NotReady,
+    SaslFailed,
+)
+from partitions.security.sasl.rechecks import Rechecks
 from raftlog.boundary import boundary_of
 from raftlog.seams import Reactor
 from raftlog.timeouts import Timeout, Timeouts
@@ -33,7 +40,6 @@ CHECK_DELAY_US: Final = 1_000_000
 of changes."""
 
 
-Done = Callable[[bytes | Authenticated | SaslFailed | NotReady], None]
 Outcome = SaslStep | SaslFailed | NotReady
 
 
@@ -52,6 +58,9 @@ class SaslConnection(Protocol):
 
     def authenticated(self, principal: Principal) -> None:
         """Give the connection its principal, and accept all kinds of requests from now on."""
+
+    def set_principal(self, principal: Principal) -> None:
+        """Replace the principal, whose groups have changed. An expired session stays expired."""
 
     def end(self, reason: str, *, quietly: bool = False) -> None:
         """Close the connection once its responses are sent. With `quietly` the reason is not
@@ -93,6 +102,7 @@ class Authentications:
         self.run_blocking: Callable[[BlockingCheck, Done], None] = _not_started
         """Runs a check such as an LDAP bind in a thread, and calls back with its result. The broker
         sets it at startup (`partitions.server.host.authentication_threads`)."""
+        self._rechecks = Rechecks(reactor, timeouts, self._run, self._rechecked)
 
     @property
     def listeners(self) -> list[str]:
@@ -179,6 +189,8 @@ class Authentications:
             user, groups = opened.authentication.user, opened.authentication.groups
             assert user is not None
             opened.connection.authenticated(Principal("User", user, groups))
+            if opened.authentication.recheck is not None:
+                self._rechecks.watch(opened.connection.connection_id, opened.authentication.recheck)
             if step.lifetime_ms is None:
                 self._clear_timeout(opened)
             else:
@@ -186,6 +198,18 @@ class Authentications:
                     opened, step.lifetime_ms * 1000, opened.connection.require_authentication
                 )
         return step
+
+    def _run(self, check: BlockingCheck, done: Done) -> None:
+        self.run_blocking(check, done)  # The broker sets that after this object is built.
+
+    def _rechecked(self, connection_id: int, result: Authenticated | SaslFailed) -> None:
+        opened = self._open[connection_id]
+        if isinstance(result, SaslFailed):
+            self._rechecks.forget(connection_id)
+            opened.connection.end(f"{result.user} can no longer log in: {result}")
+        elif result.groups != opened.authentication.groups:
+            opened.authentication.groups = result.groups
+            opened.connection.set_principal(Principal("User", result.user, result.groups))
 
     def refuse(self, connection_id: int, reason: str, *, quietly: bool = True) -> None:
         """Close a connection whose authentication has failed. With `quietly` the reason is not
@@ -199,6 +223,7 @@ class Authentications:
         opened = self._open.pop(connection_id, None)
         if opened is not None:
             self._clear_timeout(opened)
+            self._rechecks.forget(connection_id)
 
     def image_changed(self, image: MetadataImage) -> None:
         """If the metadata's credentials have changed, schedule a check that closes the connections

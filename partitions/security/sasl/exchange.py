@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from typing import Final, NamedTuple, Protocol
 
 WRONG: Final = "wrong password"
@@ -53,6 +53,8 @@ class Authenticated(NamedTuple):
     """Returns whether the credentials that the client used would still be accepted."""
     groups: frozenset[str] = frozenset()
     """The user's groups, if the mechanism has a source for them."""
+    recheck: Recheck | None = None
+    """How to find out later whether the user still exists, if only a blocking check can tell."""
 
 
 class BlockingCheck(NamedTuple):
@@ -60,6 +62,19 @@ class BlockingCheck(NamedTuple):
 
     run: Callable[[], bytes | Authenticated]
     """Returns the next challenge or the authenticated user, or raises SaslFailed or NotReady."""
+
+
+class Recheck(NamedTuple):
+    """A check that is repeated while a connection is open. It returns the user with their present
+    groups, or raises SaslFailed if they are gone."""
+
+    key: Hashable
+    """Connections with equal keys share one check."""
+    check: BlockingCheck
+
+
+Done = Callable[[bytes | Authenticated | SaslFailed | NotReady], None]
+"""Gets the result or the error of a BlockingCheck."""
 
 
 class Exchange(Protocol):

@@ -10,10 +10,17 @@ from __future__ import annotations
 import hashlib
 from collections import OrderedDict
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
-from partitions.security.sasl.exchange import WRONG, Authenticated, BlockingCheck, SaslFailed
-from partitions.security.sasl.ldap_entries import Check, GroupSearch, spelling
+from partitions.security.sasl.exchange import (
+    WRONG,
+    Authenticated,
+    BlockingCheck,
+    Recheck,
+    SaslFailed,
+)
+from partitions.security.sasl.ldap_entries import Check, GroupSearch, UserSearch, spelling
 from partitions.security.sasl.plain import user_and_password
 
 REMEMBERED_US: Final = 30_000_000
@@ -31,9 +38,12 @@ class LdapUsers:
         now_us: Callable[[], int],
         key: bytes,
         groups_of: GroupSearch | None = None,
+        find: UserSearch | None = None,
     ) -> None:
         """`key` is a random secret, with which the cached passwords are hashed. Groups are never
-        cached, so that a user who has left one loses its rights at the next authentication."""
+        cached, so that a user who has left one loses its rights at the next authentication.
+        `find` is None if the broker does not search for users."""
+        self._find = find
         self._is_right = is_right
         self._groups_of = groups_of
         self._now_us = now_us
@@ -53,21 +63,36 @@ class LdapUsers:
         if password.decode(errors="ignore").encode() != password:
             raise SaslFailed("the password is not UTF-8", user)
         secret = hashlib.blake2b(user.encode() + b"\0" + password, key=self._key).digest()
-        if self._accepted.get(secret, 0) <= self._now_us():
-            return BlockingCheck(lambda: self._ask(user, password, secret))
+        is_cached = self._accepted.get(secret, 0) > self._now_us()
+        # A bind fails after a change of the password, and counts towards a lockout. So it only
+        # serves as the later check if there is no search.
+        if self._find is None:
+            recheck = Recheck(secret, BlockingCheck(lambda: self._ask(user, password, secret)))
+        else:
+            recheck = Recheck((self, user), BlockingCheck(partial(self._found, self._find, user)))
+        if not is_cached:
+            return BlockingCheck(
+                lambda: self._ask(user, password, secret)._replace(recheck=recheck)
+            )
         if self._groups_of is None:
-            return Authenticated(user)
-        return BlockingCheck(lambda: self._with_groups(user))
+            return Authenticated(user, recheck=recheck)
+        return BlockingCheck(lambda: self._with_groups(user)._replace(recheck=recheck))
 
     def _ask(self, user: str, password: bytes, secret: bytes) -> Authenticated:
         """Check the password with the LDAP server, and cache it if it is accepted. This blocks, and
         runs in a thread."""
-        if not self._is_right(user, password):
+        is_right = self._is_right(user, password)
+        self._accepted.pop(secret, None)  # An accepted one goes to the end.
+        if not is_right:
             raise SaslFailed("the LDAP server refuses the user or password", user)
-        self._accepted.pop(secret, None)  # to the end
         self._accepted[secret] = self._now_us() + REMEMBERED_US
         if len(self._accepted) > REMEMBERED_MAX:
             self._accepted.popitem(last=False)
+        return self._with_groups(user)
+
+    def _found(self, find: UserSearch, user: str) -> Authenticated:
+        if self._groups_of is None:  # Otherwise the search for the groups shows it.
+            find(user)
         return self._with_groups(user)
 
     def _with_groups(self, user: str) -> Authenticated:

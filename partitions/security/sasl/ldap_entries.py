@@ -24,6 +24,8 @@ Check = Callable[[str, bytes], bool]
 user, or NotReady if the server does not respond."""
 GroupSearch = Callable[[str], frozenset[str]]
 """Returns a user's groups. It blocks and raises like a `Check`."""
+UserSearch = Callable[[str], None]
+"""Raises SaslFailed unless a user has exactly one entry. It blocks and raises like a `Check`."""
 
 
 class LdapSearch(NamedTuple):
@@ -90,8 +92,19 @@ def by_search(directory: LdapDirectory, search: LdapSearch) -> Check:
     return check
 
 
+def user_search(directory: LdapDirectory, search: LdapSearch) -> UserSearch:
+    """Return a check that a user is still in the directory, which needs no password."""
+
+    def find(user: str) -> None:
+        found = directory.search(search, user)
+        if len(found) != 1:
+            raise SaslFailed(SEVERAL if found else UNKNOWN, user)
+
+    return find
+
+
 def group_search(
-    directory: LdapDirectory, search: LdapSearch, attribute: str, pattern: JavaPattern | None
+    directory: LdapDirectory, search: LdapSearch, attribute: str, pattern: JavaPattern
 ) -> GroupSearch:
     """Return a search for the groups that an attribute of the user's entry names."""
 

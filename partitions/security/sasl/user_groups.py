@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 GROUPS_MAX: Final = 1000
 GROUP_CHARACTERS_MAX: Final = 1000
 _NOT_TEXT: Final = re.compile(r"[\x00-\x1f\ud800-\udfff]")
-_FIRST_OF_DN: Final = re.compile(r"[\w.-]+=((?:\\.|[^,\\])*)")
+_DN: Final = re.compile(r"[\w.-]+=")
 _ESCAPE: Final = re.compile(rb"\\(?:([0-9A-Fa-f]{2})|(.))")
 
 
@@ -76,21 +76,17 @@ def _nested(claims: Mapping[str, Any], path: str) -> object:
     return None
 
 
-def of_ldap_values(
-    values: Iterable[bytes], pattern: JavaPattern | None, user: str
-) -> frozenset[str]:
+def of_ldap_values(values: Iterable[bytes], pattern: JavaPattern, user: str) -> frozenset[str]:
     """Return the groups that the values of an attribute such as `memberOf` name.
 
-    With a pattern, only the values that it matches count, and its first group is the name.
-    Otherwise the name is the first value of a DN, and anything but a DN is a name itself.
+    Only the values that the pattern matches count, and its first group is the name.
     """
     names = []
     try:
         for value in map(bytes.decode, values):
-            dn = _FIRST_OF_DN.match(value)
-            name = pattern.first_group(value) if pattern else dn[1] if dn else value
+            name = pattern.first_group(value)
             if name is not None:
-                names.append(_unescaped(name) if dn else name)
+                names.append(_unescaped(name) if _DN.match(value) else name)
     except UnicodeDecodeError:
         raise SaslFailed("the name of a group on the LDAP server is not UTF-8", user) from None
     except TimeoutError:

@@ -7,8 +7,14 @@ from typing import Final, NoReturn
 
 import trio
 
-from partitions.security.sasl.authentications import Authentications, Done
-from partitions.security.sasl.exchange import Authenticated, BlockingCheck, NotReady, SaslFailed
+from partitions.security.sasl.authentications import Authentications
+from partitions.security.sasl.exchange import (
+    Authenticated,
+    BlockingCheck,
+    Done,
+    NotReady,
+    SaslFailed,
+)
 from raftlog.host.threads import in_thread
 from raftlog.seams import Reactor
 

@@ -5,16 +5,17 @@ from __future__ import annotations
 import socket
 from collections.abc import Callable
 from contextlib import closing
+from math import inf
 from typing import NamedTuple, NoReturn
 
 import trio
 
 from partitions.api import SessionServices
 from partitions.ops.requests import RequestCounters
-from partitions.security import ANONYMOUS, Principal
+from partitions.security import ANONYMOUS
 from partitions.server.host.connections import ServerConnections
 from partitions.server.host.stalled_clients import ConnectionProgress, StallDetector, progress_of
-from partitions.server.host.tls import ClientTls
+from partitions.server.host.tls import EXPIRED, ClientTls, SecuredClient
 from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
 from partitions.server.session import KafkaSession, SessionStatistics
@@ -345,12 +346,12 @@ class KafkaListener:
             )
 
         try:
-            principal = ANONYMOUS
+            principal, valid_s = ANONYMOUS, inf
             if self._tls is not None:
                 secured = await self._secure(self._tls, sock, peer)
                 if secured is None:
                     return
-                sock, principal = secured
+                sock, principal, valid_s = secured
             connection = AcceptedConnection(
                 sock, make_session, self._limits, self._shared, self._hangups
             )
@@ -358,7 +359,10 @@ class KafkaListener:
             forget = self._shared.connections.watch(connection)
             forget_too = self._shared.stalls.watch(connection)
             try:
-                await connection.stream.run(connection.consume, connection.linger)
+                with trio.move_on_after(valid_s) as validity:
+                    await connection.stream.run(connection.consume, connection.linger)
+                if validity.cancelled_caught:
+                    connection.close(EXPIRED)
             finally:
                 forget()
                 forget_too()
@@ -369,10 +373,8 @@ class KafkaListener:
         finally:
             self._shared.connections.closed(peer.rpartition(":")[0])
 
-    async def _secure(
-        self, tls: ClientTls, sock: socket.socket, peer: str
-    ) -> tuple[socket.socket, Principal] | None:
-        """Return the encrypted socket and its principal, or None if the TLS handshake fails."""
+    async def _secure(self, tls: ClientTls, sock: socket.socket, peer: str) -> SecuredClient | None:
+        """Return the encrypted connection, or None if the TLS handshake fails."""
         try:
             return await tls.secure(sock)
         except PeerFault as error:

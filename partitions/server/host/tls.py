@@ -8,9 +8,10 @@ from __future__ import annotations
 import socket
 import ssl
 from collections.abc import Sequence
-from datetime import datetime
+from datetime import UTC, datetime
 from functools import partial
-from typing import Any, Final, NoReturn
+from math import inf
+from typing import Any, Final, NamedTuple, NoReturn
 
 from metadata.input.certificates import read_pem
 from metadata.settings import BrokerSettings
@@ -20,12 +21,14 @@ from partitions.ops.health import CertificateExpiry
 from partitions.security.authorizer import ANONYMOUS, Principal
 from partitions.security.certificates import PrincipalRules
 from partitions.server.limits import PROXY_ADVICE, PROXY_STARTS
+from raftlog.engine.network.certificates import parse_certificate
 from raftlog.errors import PeerFault
 from raftlog.host.mesh import check_node
 from raftlog.host.tls_context import HTTP_VERSIONS, Pem, TlsContext, TlsOptions, follow_files
 from raftlog.host.tls_session import NotTls, TlsSession
 from raftlog.host.tls_socket import TlsSocket
 
+EXPIRED: Final = "the client's certificate has expired: renew it"
 _VERIFICATION: Final = {
     "none": ssl.CERT_NONE,
     "requested": ssl.CERT_OPTIONAL,
@@ -85,6 +88,15 @@ class BrokerTls:
         return [*contexts, *filter(None, (self.admin, self.etcd, self.store))]
 
 
+class SecuredClient(NamedTuple):
+    """A client's connection after its TLS handshake."""
+
+    sock: TlsSocket
+    principal: Principal
+    valid_s: float
+    """The time until the client's certificate expires; infinite if it has none."""
+
+
 class ClientTls:
     """Encrypts the connections of one listener, and derives principals from client certificates."""
 
@@ -101,18 +113,17 @@ class ClientTls:
             rules = settings.of_listener(listener, "ssl.principal.mapping.rules")
             self._rules = PrincipalRules(str(rules))
 
-    async def secure(self, sock: socket.socket) -> tuple[TlsSocket, Principal]:
-        """Do the TLS handshake with a client, and return the encrypted socket and the client's
-        principal.
+    async def secure(self, sock: socket.socket) -> SecuredClient:
+        """Do the TLS handshake with a client.
 
         A failure closes the connection, and raises PeerFault or OSError.
         """
         secured = TlsSocket(sock, self.context.current, server=True)
         try:
             await secured.shake_hands()
-            if self._rules is None:
-                return secured, ANONYMOUS
-            return secured, self._rules.principal(secured.session.certificate())
+            certificate = secured.session.certificate()
+            principal = ANONYMOUS if self._rules is None else self._rules.principal(certificate)
+            return SecuredClient(secured, principal, _valid_s(certificate))
         except BaseException as error:
             secured.close()
             if isinstance(error, NotTls):
@@ -142,6 +153,15 @@ class PeersTls:
     def check(self, session: TlsSession, node: int) -> None:
         """Raise PeerFault unless the peer's certificate names this node id."""
         check_node(session, node)
+
+
+def _valid_s(certificate: bytes | None) -> float:
+    if certificate is None:
+        return inf
+    left_s = (parse_certificate(certificate).expires - datetime.now(UTC)).total_seconds()
+    if left_s <= 0:  # OpenSSL does not check again when it resumes a session.
+        raise PeerFault(EXPIRED)
+    return left_s
 
 
 def _seconds(time: datetime | None) -> int | None:

@@ -15,6 +15,7 @@ from metadata.cluster.acls import (
     AclResourceType,
     PatternType,
 )
+from metadata.settings.security import AUTHORIZER
 from partitions import wire
 from partitions.client import ANY, CONTROLLER, Client, ClientError
 from partitions.client.acls import create_request, delete_request, describe_request
@@ -22,7 +23,6 @@ from partitions.errors import ErrorCode
 from partitions.tools.admin.connecting import doing
 from partitions.tools.errors import Denied, Failed
 
-AUTHORIZER: Final = "authorizer.class.name"
 STANDARD: Final = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 _NOT_LISTED: Final[dict[int, str]] = {
     ErrorCode.SECURITY_DISABLED: f"ACLs are off: set {AUTHORIZER} on all brokers to {STANDARD}",

@@ -14,7 +14,7 @@ from metadata.cluster.acls import GROUP_PREFIX, Acl, AclFilter
 from metadata.settings import BROKER_CONFIGS, BrokerSettings, ConfigType, broker_definition
 from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import ADMIN, ETCD, STORE, TLS_PROTOCOLS
-from metadata.settings.security import LISTENER_PREFIX
+from metadata.settings.security import AUTHORIZER, LISTENER_PREFIX
 from partitions import wire
 from partitions.client import Client, ClientError, NodeDestination, configs, visibility
 from partitions.client.dialing import dial, reason_of
@@ -24,7 +24,7 @@ from partitions.tools.admin.configs import SOURCES
 from partitions.tools.admin.connecting import doing, run
 from partitions.tools.errors import Failed
 from partitions.tools.notices import note
-from partitions.tools.security.acls import AUTHORIZER, described, listed
+from partitions.tools.security.acls import described, listed
 from partitions.tools.security.facts import AllowingAcl, BrokerFacts, Facts
 from partitions.tools.security.groups import WhyIgnored, why_ignored
 from partitions.tools.security.users import credentials

@@ -14,7 +14,7 @@ from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import ADMIN, ETCD, STORE
 from metadata.settings.name_access import NameAccess
 from metadata.settings.peers import demands_login
-from metadata.settings.security import cipher_suites
+from metadata.settings.security import SHARED_NAMES, cipher_suites
 from partitions.tools.security import groups
 from partitions.tools.security.facts import AllowingAcl, BrokerFacts, Facts
 from raftlog.addresses import is_loopback
@@ -287,14 +287,26 @@ def _listeners_without_groups(broker: BrokerFacts, _: datetime) -> Open:
         )
 
 
-def _lasting_groups(broker: BrokerFacts, _: datetime) -> Open:
-    settings = broker.settings
+def _groups_from_anywhere(broker: BrokerFacts, _: datetime) -> Open:
+    settings, setting = broker.settings, f"{groups.ATTRIBUTE}.pattern"
     for name in groups.ldap_listeners(settings):
-        if not settings.of_listener(name, "connections.max.reauth.ms", "PLAIN"):
+        pattern = str(settings.of_listener(name, setting, "PLAIN") or ".*")
+        if pattern.rstrip("$").endswith((".*", ".+")):
             yield (
-                f"clients of listener {name} keep their LDAP groups while they stay connected",
-                "set connections.max.reauth.ms",
+                f"listener {name} takes LDAP groups with the same name for one, wherever they are",
+                f"end {setting} with the DN below which the groups are",
             )
+
+
+def _shared_names(broker: BrokerFacts, _: datetime) -> Open:
+    names = broker.settings.values[SHARED_NAMES]
+    assert isinstance(names, tuple)
+    if names:
+        yield (
+            "a namesake at the identity provider, in LDAP or in Kerberos can log in as the SCRAM "
+            f"user {_some([str(each) for each in names])}",
+            f"delete the SCRAM users who have moved, then remove {SHARED_NAMES}",
+        )
 
 
 # --- certificates and passwords
@@ -358,7 +370,8 @@ RULES: Final[tuple[Callable[[Facts], Iterable[Finding]], ...]] = (
     _ignored_groups,
     _users_named_like_groups,
     _each_broker(_listeners_without_groups),
-    _each_broker(_lasting_groups),
+    _each_broker(_groups_from_anywhere),
+    _each_broker(_shared_names),
     _each_broker(_store),
     _each_broker(_no_encryption),
     _each_broker(_no_certificates),

@@ -70,6 +70,7 @@ def test_complete_settings(settings: dict[str, str]) -> None:
         ({**BY_SEARCH, "sasl.plain.ldap.bind.password": ""}, "sasl.plain.ldap.bind.password"),
         ({**BY_DN, MEMBER_OF: "memberOf"}, "groups are read by a search"),
         ({**BY_SEARCH, f"{MEMBER_OF}.pattern": "(.*)"}, f"needs {MEMBER_OF}"),
+        ({**BY_SEARCH, MEMBER_OF: "memberOf"}, "Say where the groups are"),
         ({**BY_SEARCH, MEMBER_OF: "memberOf", f"{MEMBER_OF}.pattern": "cn=.*"}, "has no group"),
         ({**OAUTH, "sasl.oauthbearer.groups.claim.name": "$.groups"}, "joined by dots"),
         ({**OAUTH, "sasl.oauthbearer.groups.claim.delimiter": " "}, "space or none"),

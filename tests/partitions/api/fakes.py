@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import nullcontext
+from dataclasses import replace
 from heapq import heappop, heappush
 from random import Random
 from types import SimpleNamespace
@@ -29,6 +30,7 @@ from partitions.api import (
     ProducerIdReply,
     QuorumReply,
 )
+from partitions.api.security.missing_authorizers import MissingAuthorizers
 from partitions.broker.services import BrokerCoordinators, BrokerServices
 from partitions.coordinators.groups.settings import CoordinatorSettings
 from partitions.coordinators.groups.share.leader import GroupRules
@@ -416,6 +418,8 @@ class FakeServices(BrokerServices):
             listeners=listeners,
             store_view=lambda: None,
         )
+        nobody = MissingAuthorizers(self.rpc, list, is_missing=False)  # No other broker answers.
+        self.for_security = replace(self.for_security, missing_authorizers=nobody)
         self.sessions = self.for_sessions()
         self.groups, self.transactions, self.share_states = coordinators.all
         self.admission, self.markers = coordinators.admission, coordinators.markers

@@ -132,6 +132,8 @@ ssl.ca.location=/etc/quorate/tls/{{ .Values.tls.ca }}
 {{- $hasAcls := and .Values.logins.enabled .Values.logins.accessRules -}}
 {{- if $hasAcls -}}
 {{- $_ := set $all "authorizer.class.name" "org.apache.kafka.metadata.authorizer.StandardAuthorizer" -}}
+{{- else if not .Values.logins.accessRules -}}
+{{- $_ := set $all "authorizer.class.name" "" -}}
 {{- end -}}
 {{- $given := dict -}}
 {{- include "quorate.flatten" (list $given "" .Values.settings) -}}
@@ -144,7 +146,7 @@ ssl.ca.location=/etc/quorate/tls/{{ .Values.tls.ca }}
 {{- end -}}
 {{- $_ := set $all $name $value -}}
 {{- end -}}
-{{- if $hasAcls -}}
+{{- if .Values.logins.enabled -}}
 {{- $further := get $all "super.users" -}}
 {{- $further = ternary $further (list $further) (kindIs "slice" $further) -}}
 {{- $_ := set $all "super.users" (prepend $further (printf "User:%s" .Values.logins.admin) | compact | join ";") -}}

@@ -12,8 +12,14 @@ from partitions.api.security.authentication import LINGER_US
 from partitions.errors import ErrorCode
 from partitions.security import ANONYMOUS
 from partitions.security.sasl.authentication import EnabledMechanism, SaslRules
-from partitions.security.sasl.authentications import AUTHENTICATION_US_MAX, CHECK_DELAY_US, Done
-from partitions.security.sasl.exchange import Authenticated, BlockingCheck, NotReady, SaslFailed
+from partitions.security.sasl.authentications import AUTHENTICATION_US_MAX, CHECK_DELAY_US
+from partitions.security.sasl.exchange import (
+    Authenticated,
+    BlockingCheck,
+    Done,
+    NotReady,
+    SaslFailed,
+)
 from partitions.security.sasl.plain import PlainExchange
 from partitions.wire import ApiKey
 from raftlog.timeouts import SLICE_US

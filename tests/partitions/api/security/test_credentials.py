@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
+
+import pytest
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import ScramCredential
 from metadata.cluster.scram_credentials import NOBODY, ScramMechanism, credential
 from partitions import wire
-from partitions.api import ControllerReply, ItemOutcome
+from partitions.api import ControllerReply, ItemOutcome, registry
 from partitions.errors import ErrorCode
+from partitions.security import ANONYMOUS, Principal
 from partitions.wire import ApiKey
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
@@ -89,3 +93,34 @@ def test_descriptions() -> None:
         "*": ErrorCode.RESOURCE_NOT_FOUND,
         "alice": ErrorCode.DUPLICATE_RESOURCE,
     }
+
+
+@pytest.mark.parametrize(
+    ("sender", "allowed"),
+    [
+        (Principal("User", "alice"), {"alice"}),
+        (Principal("User", "new"), set()),
+        (Principal("User", "ANONYMOUS"), set()),
+        (Principal("User", "admin"), {"admin", "alice", "new"}),
+        (ANONYMOUS, {"admin", "alice", "new"}),
+    ],
+)
+def test_without_acls_only_super_users_and_open_listeners_change_others(sender, allowed):
+    services, users = FakeServices(), ("admin", "alice", "new")
+    services.replace_image(MetadataImage(credentials={("admin", 1): KEYS, ("alice", 1): KEYS}))
+    security = replace(services.for_security, super_users=frozenset({"User:admin"}))
+    services.sessions.handlers.update(registry.bind(registry.SECURITY, security))
+    importing, altering = wire.import_scram_credentials, ALTER.AlterUserScramCredentialsRequest
+    imported = [importing.ImportedCredential(user=x, mechanism=1, **KEYS._asdict()) for x in users]
+    for request in (
+        altering(deletions=[], upsertions=[upsertion(x) for x in users]),
+        altering(deletions=[deletion(x) for x in users], upsertions=[]),
+        importing.ImportScramCredentialsRequest(credentials=imported),
+    ):
+        client = Client(services)
+        client.session.principal = sender
+        is_import = isinstance(request, importing.ImportScramCredentialsRequest)
+        key = ApiKey.IMPORT_SCRAM_CREDENTIALS if is_import else ApiKey.ALTER_USER_SCRAM_CREDENTIALS
+        client.send(key, 0, request)
+        assert {item["user"] for call in services.calls for item in call[1]["items"]} == allowed
+        services.calls.clear()

@@ -70,7 +70,7 @@ async def met(tls: ClientTls, client: ssl.SSLContext) -> tuple[Principal, TlsSoc
     found: list[Principal] = []
 
     async def accept() -> None:
-        secured, principal = await tls.secure(mine)
+        secured, principal, _ = await tls.secure(mine)
         secured.close()
         found.append(principal)
 
@@ -104,7 +104,7 @@ async def test_clients_that_authenticate_need_no_certificate_unless_their_listen
 ):
     sasl = {
         "listener__security__protocol__map": "CLIENTS:SASL_SSL",
-        "ssl__client__auth": "required",
+        "ssl__client__auth": "requested",
     }
     found, _ = await met(BrokerTls(settings(**sasl)).clients["CLIENTS"], client_context())
     assert found == ANONYMOUS
@@ -396,7 +396,7 @@ def test_authentication_needs_no_trusted_certificates_unless_their_listener_veri
         "ssl__truststore__certificates": "",
         "ssl__client__auth": "required",
     }
-    settings(**changes)
+    settings(**changes, **{own: "none"})
     with pytest.raises(InvalidSettings, match="verifies certificates"):
         settings(**changes, **{own: "required"})
 

@@ -10,6 +10,7 @@ import sys
 import pytest
 
 from cli.exits import ExitCode, exit_code
+from metadata.settings.security import AUTHORIZER
 from partitions.client import (
     Client,
     ClientError,
@@ -24,7 +25,7 @@ from partitions.client.groups.share_consumer import REJECT, ClientShareSession, 
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
 from partitions.tools.admin.topic_partitions import offsets_failure
-from partitions.tools.security.acls import AUTHORIZER, STANDARD
+from partitions.tools.security.acls import STANDARD
 
 ACLS = {AUTHORIZER: STANDARD, "super.users": "User:ANONYMOUS"}
 

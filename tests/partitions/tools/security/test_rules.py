@@ -105,6 +105,7 @@ def test_nothing_is_found_in_a_closed_cluster() -> None:
             {"listener__security__protocol__map": "SECURE:SSL"},
             "listener SECURE has no authentication",
         ),
+        ({"unsafe__shared__user__names": "alice"}, "can log in as the SCRAM user alice"),
         ({"authorizer__class__name": ""}, "ACLs are off"),
         ({"super__users": "User:admin;User:ANONYMOUS"}, "without authentication may do everything"),
         ({"allow__everyone__if__no__acl__found": "true"}, "are open to everybody"),
@@ -223,9 +224,10 @@ def test_acls_for_groups_need_the_level_and_a_source_on_every_broker():
         sasl__plain__ldap__url="ldaps://ldap.example",
         sasl__plain__ldap__user__search__base="dc=example",
         sasl__plain__ldap__user__memberof__attribute="memberOf",
+        sasl__plain__ldap__user__memberof__attribute__pattern="cn=([^,]*),.*",
     )
-    renewing = {**reading.static, "connections.max.reauth.ms": "60000"}
-    good = BrokerFacts(load_settings(flags=renewing))
+    below = {"sasl.plain.ldap.user.memberof.attribute.pattern": "cn=(.*),ou=groups"}
+    good = BrokerFacts(load_settings(flags={**reading.static, **below}))
     facts = Facts(NOW, {1: good, 2: good}, principals=("Group:a", "User:b"), level=11)
     assert problems(facts) == []
     assert problems(facts._replace(level=10)) == [
@@ -236,8 +238,8 @@ def test_acls_for_groups_need_the_level_and_a_source_on_every_broker():
     mixed = facts._replace(brokers={1: good, 2: BrokerFacts(settings())})
     assert [found.brokers for found in findings(mixed)] == [(2,)]
     assert problems(mixed._replace(principals=("User:b",), level=10)) == []
-    (lasting,) = findings(facts._replace(brokers={1: BrokerFacts(reading)}))
-    assert lasting.advice == "set connections.max.reauth.ms"
+    (anywhere,) = findings(facts._replace(brokers={1: BrokerFacts(reading)}))
+    assert "wherever they are" in anywhere.problem
     wildcard, mistaken = problems(facts._replace(principals=("Group:*", "User:Group:a")))
     assert "no wildcard" in wildcard and mistaken.endswith("meant: User:Group:a")
 
