@@ -23,8 +23,7 @@ def check(ctx: click.Context, output: str, target: Target) -> None:
 
     It checks every broker's settings, the certificates of its ports, the ACLs and the users. Ports
     on loopback addresses count as protected. Exits with 1 if it finds a problem, or if something
-    cannot be checked. With ACLs, notes name each delay topic with its target, because whoever may
-    write to the one writes to the other.
+    cannot be checked.
 
     If ACLs are enforced, you need the permissions to describe the cluster and its settings. To see
     the brokers' certificates, the command connects without a client certificate, so the brokers'

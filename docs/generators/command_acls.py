@@ -66,7 +66,7 @@ TABLE = {
     ),
     "Records and schemas": (
         Row("produce TOPIC", "WRITE topic:TOPIC"),
-        Row("produce TOPIC --delay", "WRITE topic:delay.TOPIC", "DESCRIBE topic:TOPIC"),
+        Row("produce TOPIC --delay", "WRITE topic:delay.TOPIC, WRITE topic:TOPIC"),
         Row("consume TOPIC", "READ topic:TOPIC"),
         Row("consume TOPIC --group GROUP", "READ topic:TOPIC, READ group:GROUP"),
         Row("sql 'from TOPIC'", "READ topic:TOPIC"),
@@ -119,7 +119,7 @@ TABLE = {
         Row("delay cancel delay.TOPIC --offset", "DELETE topic:delay.TOPIC"),
         Row("delay cancel delay.TOPIC --offset --dry-run", "READ topic:delay.TOPIC"),
         Row("delay cancel delay.TOPIC --key", "READ+DELETE topic:delay.TOPIC"),
-        Row("delay retry delay.TOPIC", "WRITE topic:delay.TOPIC"),
+        Row("delay retry delay.TOPIC", "WRITE topic:delay.TOPIC, WRITE topic:TOPIC"),
         Row("delay drop delay.TOPIC", "DELETE topic:delay.TOPIC"),
     ),
     "Groups and transactions": (
@@ -154,7 +154,7 @@ TABLE = {
         Row("user create", ALTER),
         Row("user passwd", ALTER),
         Row("user delete", ALTER),
-        Row("security check", f"{SEE}, {SETTINGS}", "DESCRIBE+DESCRIBE_CONFIGS topic:*"),
+        Row("security check", f"{SEE}, {SETTINGS}"),
     ),
     "Clusters and brokers": (
         Row("cluster health", details=SEE),

@@ -73,6 +73,7 @@ from partitions.coordinators.groups.share.state_coordinators import (
     ShareStates,
 )
 from partitions.coordinators.groups.share.state_records import ShareKey
+from partitions.coordinators.groups.share_topics import ShareGroupTopics
 from partitions.coordinators.runtime.coordinators import CatchUp
 from partitions.coordinators.transactions.admission import TransactionAdmission
 from partitions.coordinators.transactions.coordinator import TransactionSettings
@@ -479,6 +480,7 @@ class BrokerServices:
             new_delay_topics=NewDelayTopics(
                 services=BaseServices(**base), leadership=leadership, rpc=rpc
             ),
+            share_group_topics=ShareGroupTopics(rpc, partitions, coordinators.groups, image),
             log_directory=os.path.abspath(live.text("log.dirs")),
             store_view=store_view,
             client_traffic=ClientTraffic(reactor.now_us),

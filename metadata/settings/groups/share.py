@@ -230,9 +230,10 @@ OF_ONE_GROUP: tuple[ConfigDef, ...] = (
         ),
         "The topic for a share group's records that are rejected or fail too often. The topic "
         "needs `errors.deadletterqueue.group.enable=true`. Empty: rejected records are only "
-        "archived. Setting it needs WRITE or ALTER_CONFIGS on that topic.",
+        "archived. Setting it needs WRITE or ALTER_CONFIGS on that topic, and [READ on the group's "
+        "topics](../operate/acls.md#multi-tenancy).",
         scope=Scope.GROUP,
-        kafka_note="Kafka needs no permission on the topic.",
+        kafka_note="Kafka needs no permission on these topics.",
         permissions=(SettingPermission(("WRITE", "ALTER_CONFIGS"), PermissionOn.NAMED_TOPIC),),
     ),
     ConfigDef(

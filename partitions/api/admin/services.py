@@ -12,6 +12,7 @@ from partitions.api.framework.controller_calls import ControllerCalls
 from partitions.api.framework.leadership import PartitionLeadership
 from partitions.api.framework.response_queue import ResponseQueue
 from partitions.api.framework.services import BaseServices, Configs, ControllerRequests, Partitions
+from partitions.coordinators.groups.share_topics import ShareGroupTopics
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,6 +27,7 @@ class AdminServices(BaseServices):
     calls: ControllerCalls
     configs: Configs
     new_delay_topics: NewDelayTopics
+    share_group_topics: ShareGroupTopics
     log_directory: str
     """The absolute path that DescribeLogDirs reports as the broker's only log directory."""
     store_view: Callable[[], StoreQuorumView | None]

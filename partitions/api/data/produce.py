@@ -38,6 +38,7 @@ from partitions.api.data.transactional_batches import TransactionalBatches
 from partitions.api.data.unknown_producers import SAFE_RETRY_VERSION
 from partitions.api.framework.context import Answer, CloseConnection, RequestContext, guarded
 from partitions.api.framework.coroutines import run_part
+from partitions.api.framework.delay_permissions import require_write_on_targets
 from partitions.api.framework.gather import TIMEOUT_MS_MAX, Gather, write_due_us
 from partitions.api.framework.leader_watch import LeaderWatch
 from partitions.api.framework.leadership import (
@@ -306,6 +307,8 @@ class _Produce(Gather[schema.ProduceResponse | None]):
             text = "a transactional batch in a request without transactional_id"
             raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, text)
         now_ms, sent = self._services.reactor.wall_ms(), records
+        if replica.delay_partition is not None:
+            require_write_on_targets(self._services, self._context, topic.name)
         rules = _rules_of(topic, replica)
         try:
             records, header = accepted(

@@ -18,6 +18,7 @@ from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.table import TOPIC_CONFIGS, every_group_config
 from partitions.api.framework.authorization import REFUSALS
 from partitions.api.framework.context import RequestContext
+from partitions.api.framework.delay_permissions import require_write_on_targets
 from partitions.api.framework.services import BaseServices
 from partitions.errors import KafkaError
 from partitions.security import CLUSTER, Resource, ResourceKind, topic_resource
@@ -46,6 +47,8 @@ def require_setting_permissions(
         if name in definitions and value and value != stored.get(name):
             for permission in definitions[name].permissions:
                 _require(services, context, name, permission, _resource(permission, owner, value))
+                if permission.on is PermissionOn.NAMED_TOPIC:
+                    require_write_on_targets(services, context, value)
 
 
 def _stored(image: MetadataImage, owner: Resource) -> Mapping[str, str]:

@@ -16,9 +16,8 @@ from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import ADMIN, ETCD, STORE, TLS_PROTOCOLS
 from metadata.settings.security import AUTHORIZER, LISTENER_PREFIX
 from partitions import wire
-from partitions.client import Client, ClientError, NodeDestination, configs, visibility
+from partitions.client import Client, ClientError, NodeDestination, configs
 from partitions.client.dialing import dial, reason_of
-from partitions.tools.admin import delays
 from partitions.tools.admin.cluster_description import levels
 from partitions.tools.admin.configs import SOURCES
 from partitions.tools.admin.connecting import doing, run
@@ -29,7 +28,6 @@ from partitions.tools.security.facts import AllowingAcl, BrokerFacts, Facts
 from partitions.tools.security.groups import WhyIgnored, why_ignored
 from partitions.tools.security.users import credentials
 from partitions.tools.target import Target, step_s
-from partitions.tools.words import counted
 from raftlog.addresses import Address, join
 from raftlog.engine.network.certificates import Certificate, parse_certificate
 
@@ -54,8 +52,6 @@ async def collect(client: Client) -> Facts:
     settings = {node: await _settings(client, node) for node in sorted(await client.brokers())}
     certificates = _certificates(settings, step_s(CONNECT_S, client.timeout_s))
     authorizes = any(each.values[AUTHORIZER] for each in settings.values())
-    if authorizes:
-        await _tell_of_delay_topics(client)
     acls = await listed(client, AclFilter()) if authorizes else []
     return Facts(
         datetime.now(UTC),
@@ -65,21 +61,6 @@ async def collect(client: Client) -> Facts:
         tuple(sorted({acl.principal for acl in acls})),
         await _level(client),
     )
-
-
-async def _tell_of_delay_topics(client: Client) -> None:
-    """Name each delay topic with its target, since deliveries are not checked against the ACLs.
-
-    That is how they are meant to work, so they are no findings, and do not change the exit code.
-    """
-    with doing("listing the delay topics", takes="a broker that serves clients"):
-        for each in await delays.all_delay_topics(client):
-            note(f"quorate: whoever may write to {each.name} also writes to {each.target}")
-        if count := await visibility.hidden_topics(client):
-            note(
-                "quorate: there may be more delay topics: you lack the permission DESCRIBE on "
-                + counted(count, "topic")
-            )
 
 
 async def ignored_groups(client: Client, principals: Iterable[str] | None = None) -> list[str]:

@@ -264,7 +264,7 @@ SCENES = {
     "user create": Scene("+ bob --generate", check="user list", varies=r"\S{20,}"),
     "user passwd": Scene("+ bob --generate", ["user create bob --generate"], varies=r"\S{20,}"),
     "user delete": Scene("+ bob", ["user create bob --generate"], "user list", destroys=True),
-    "security check": Scene("+", DELAY, code=1),
+    "security check": Scene("+", code=1),
     "cluster health": Scene("+", ON_THREE, nodes=3),
     "cluster status": Scene("+", [*ON_THREE, lose_3], nodes=3, code=1),
     "cluster quorum": Scene("+", varies=NUMBERS),

@@ -178,16 +178,6 @@ def test_a_dry_run_says_that_it_cannot_tell_whether_the_schemas_are_protected(si
     assert "DESCRIBE_CONFIGS" in site.user("topic delete _schemas --dry-run").err
 
 
-def test_the_security_check_names_delay_topics(site):
-    site = site()
-    site.admin("topic create t -p 1")
-    before = site.command("security check")
-    site.admin("delay create t")
-    after = site.command("security check")
-    assert (after.code, after.out) == (before.code, before.out)
-    assert "whoever may write to delay.t also writes to t" in after.err
-
-
 def test_a_first_worker_says_that_it_cannot_tell_a_queue_from_a_topic(site, monkeypatch):
     monkeypatch.setattr(work, "run_worker", lambda *arguments: Counter())
     site = site()

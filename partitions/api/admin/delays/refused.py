@@ -8,6 +8,7 @@ from metadata.settings.kinds import PartitionWriter
 from partitions.api.admin.delays.request import RECORDS_MAX, DelayRequest, check_count
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
+from partitions.api.framework.delay_permissions import require_write_on_targets
 from partitions.delays.control_entries import DeliveryRefusal
 from partitions.delays.index import WaitingRecord
 from partitions.delays.moving import read_kept
@@ -62,6 +63,7 @@ def retry_refused(
     """Handle RetryRefused, which makes a delay topic try again to deliver records that its target
     topic has refused. Respond when each record has been delivered or refused again."""
     services.access.require(context, Operation.WRITE, topic_resource(request.topic))
+    require_write_on_targets(services, context, request.topic)
     check_count("offsets", request.offsets)
     asked = DelayRequest(services, context, request.topic, request.partition)
     asked.require_new_formats("retries of refused records")
