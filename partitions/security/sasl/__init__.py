@@ -8,7 +8,7 @@
 - `authentication` is the state of one connection, which chooses a mechanism and may
   re-authenticate.
 - `authentications` has all connections of a broker, and handles timeouts, deleted users and expired
-  sessions.
+  sessions. `rechecks` asks LDAP periodically about their users.
 
 Nothing here does I/O or knows Kafka's protocol: `partitions.api.security.authentication` has the
 requests that carry the messages. No error tells a client whether a user exists.
