@@ -12,6 +12,7 @@ from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, suppress
 from functools import partial
+from math import inf
 from resource import RLIM_INFINITY, RLIMIT_NOFILE, getrlimit
 from typing import Any, Final, NoReturn
 
@@ -35,6 +36,7 @@ from raftlog.errors import PeerFault, WrongSecret
 from raftlog.framing import PREFIX, FrameTaker
 from raftlog.host.accepting import Acceptor, accept
 from raftlog.host.authentication import demand_proof, draw_nonce, prove, read_hello_frame
+from raftlog.host.certificate_expiry import seconds_valid
 from raftlog.host.connecting import Connector, Patience
 from raftlog.host.limited_log import Complaints
 from raftlog.host.stream import RunPass, Stream
@@ -313,6 +315,7 @@ class StoreGuests:
             try:
                 with trio.fail_after(HELLO_S):
                     guest = await self._admit(sock, hello)
+                valid_s = inf if guest.is_member else seconds_valid(sock)
             except (PeerFault, OSError, trio.TooSlowError) as error:
                 reason = str(error) or "it did not prove the secret in time"
                 self.complaints.warning("client refused", peer=peer, reason=reason)
@@ -322,7 +325,8 @@ class StoreGuests:
                 ending.callback(self._ended, number)
                 self._begun(number, guest)
 
-            await self.connections.run(sock, begun)
+            with trio.move_on_after(valid_s):
+                await self.connections.run(sock, begun)
 
     async def _admit(self, sock: socket.socket, hello: bytes) -> Guest:
         protection = self.connections.protection

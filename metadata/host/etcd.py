@@ -38,6 +38,7 @@ from raftlog.addresses import client_url, is_address, is_loopback, is_name, join
 from raftlog.boundary import PeriodicTask
 from raftlog.errors import Misconfigured, PeerFault
 from raftlog.host import RaftHost
+from raftlog.host.certificate_expiry import seconds_valid
 from raftlog.host.limited_log import Complaints
 from raftlog.host.peer_listener import listen
 from raftlog.host.stream import RunPass, Stream
@@ -295,6 +296,7 @@ class EtcdPort:
         with TlsSocket(sock, tls.current, server=True) as secured:
             try:
                 await secured.shake_hands()
+                valid_s = seconds_valid(secured)
             except NotTls:
                 refuse(reason="this port needs TLS: use https://")
             except PeerFault as error:
@@ -302,7 +304,8 @@ class EtcdPort:
             except OSError:
                 pass  # the client has gone
             else:
-                await self._serve(secured)
+                with trio.move_on_after(valid_s):
+                    await self._serve(secured)
 
     async def _serve(self, sock: socket.socket) -> None:
         client = _Client(sock, self)

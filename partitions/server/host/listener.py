@@ -15,7 +15,7 @@ from partitions.ops.requests import RequestCounters
 from partitions.security import ANONYMOUS
 from partitions.server.host.connections import ServerConnections
 from partitions.server.host.stalled_clients import ConnectionProgress, StallDetector, progress_of
-from partitions.server.host.tls import EXPIRED, ClientTls, SecuredClient
+from partitions.server.host.tls import ClientTls, SecuredClient
 from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
 from partitions.server.session import KafkaSession, SessionStatistics
@@ -24,6 +24,7 @@ from raftlog.boundary import boundary_of
 from raftlog.errors import PeerFault
 from raftlog.host import Complaints, Stream, TrioReactor
 from raftlog.host.accepting import Acceptor
+from raftlog.host.certificate_expiry import EXPIRED
 from raftlog.host.reactor import Wake
 from raftlog.host.stream import RunPass
 from raftlog.system.tcp_counts import silence_us, traffic_of

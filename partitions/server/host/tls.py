@@ -8,9 +8,8 @@ from __future__ import annotations
 import socket
 import ssl
 from collections.abc import Sequence
-from datetime import UTC, datetime
+from datetime import datetime
 from functools import partial
-from math import inf
 from typing import Any, Final, NamedTuple, NoReturn
 
 from metadata.input.certificates import read_pem
@@ -21,14 +20,13 @@ from partitions.ops.health import CertificateExpiry
 from partitions.security.authorizer import ANONYMOUS, Principal
 from partitions.security.certificates import PrincipalRules
 from partitions.server.limits import PROXY_ADVICE, PROXY_STARTS
-from raftlog.engine.network.certificates import parse_certificate
 from raftlog.errors import PeerFault
+from raftlog.host.certificate_expiry import seconds_valid
 from raftlog.host.mesh import check_node
 from raftlog.host.tls_context import HTTP_VERSIONS, Pem, TlsContext, TlsOptions, follow_files
 from raftlog.host.tls_session import NotTls, TlsSession
 from raftlog.host.tls_socket import TlsSocket
 
-EXPIRED: Final = "the client's certificate has expired: renew it"
 _VERIFICATION: Final = {
     "none": ssl.CERT_NONE,
     "requested": ssl.CERT_OPTIONAL,
@@ -123,7 +121,7 @@ class ClientTls:
             await secured.shake_hands()
             certificate = secured.session.certificate()
             principal = ANONYMOUS if self._rules is None else self._rules.principal(certificate)
-            return SecuredClient(secured, principal, _valid_s(certificate))
+            return SecuredClient(secured, principal, seconds_valid(secured))
         except BaseException as error:
             secured.close()
             if isinstance(error, NotTls):
@@ -153,15 +151,6 @@ class PeersTls:
     def check(self, session: TlsSession, node: int) -> None:
         """Raise PeerFault unless the peer's certificate names this node id."""
         check_node(session, node)
-
-
-def _valid_s(certificate: bytes | None) -> float:
-    if certificate is None:
-        return inf
-    left_s = (parse_certificate(certificate).expires - datetime.now(UTC)).total_seconds()
-    if left_s <= 0:  # OpenSSL does not check again when it resumes a session.
-        raise PeerFault(EXPIRED)
-    return left_s
 
 
 def _seconds(time: datetime | None) -> int | None:

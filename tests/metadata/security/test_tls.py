@@ -7,6 +7,7 @@ import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
 from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 from http.client import HTTPSConnection
 from pathlib import Path
 from typing import Any
@@ -22,10 +23,12 @@ from metadata.host.client import RemoteStore
 from metadata.host.client_connections import StoreConnections, ask_once
 from metadata.host.protection import Protection
 from metadata.rpc import Rpc
+from metadata.store.auth.guests import GuestUsers
 from metadata.store.bootstrap import IS_NEEDED
 from raftlog import free_ports
 from raftlog.addresses import split
-from raftlog.host import TrioReactor
+from raftlog.engine.network.certificates import parse_certificate
+from raftlog.host import TrioReactor, certificate_expiry
 from raftlog.host.tls_context import refresh
 from raftlog.types import ReplicaId
 from tests.metadata.security.certificates import Certificates
@@ -263,3 +266,31 @@ async def test_etcds_api_serves_no_certificate_that_members_refuse(
             renew(certificates.client("no-member"))
             await until(lambda: any("stays in use" in line["event"] for line in logs))
         assert await trio.to_thread.run_sync(ssl.get_server_certificate, address) == former
+
+
+async def test_clients_are_disconnected_when_their_certificates_expire(
+    tmp_path: Path, certificates: Certificates, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (address,), alice = addresses(1), certificates.client("alice")
+    context = ssl.create_default_context(cafile=certificates.ca)
+    context.load_cert_chain(alice.cert_file, alice.key_file)
+    monkeypatch.setattr("metadata.host.etcd.FIRST_BYTES_US", 3_600_000_000)
+
+    def read(url: str) -> bytes:
+        with closing(HTTPSConnection(url.removeprefix("https://"), context=context)) as connection:
+            connection.connect()
+            connection.sock.settimeout(60)
+            return connection.sock.recv(1)
+
+    def expire_soon(der: bytes) -> Any:
+        return parse_certificate(der)._replace(expires=datetime.now(UTC) + timedelta(seconds=0.3))
+
+    monkeypatch.setattr(certificate_expiry, "parse_certificate", expire_soon)
+    tls = certificates.member(client_cert_auth=True)
+    async with metadata.open(tmp_path / "m", address, tls=tls) as store:
+        assert await trio.to_thread.run_sync(read, await store.serve_etcd(0)) == b""
+        ended = []
+        monkeypatch.setattr(GuestUsers, "disconnected", lambda _, number: ended.append(number))
+        async with metadata.connect(address, tls=alice, timeout=60) as client:
+            await client.put("key", "value")
+            await until(lambda: ended)
