@@ -158,6 +158,14 @@ class SimSite(Site):
         super().add(some)
         self.sleep(0.3)  # All brokers apply them.
 
+    def write_as_user(self, topic: str, value: bytes) -> None:
+        admin, self._as_user = self.client, True
+        self.client = Client(self.cluster.network(), self.cluster.bootstrap, retry=RetryPolicy(30))
+        try:
+            self.write(topic, value)
+        finally:
+            self.client, self._as_user = admin, False
+
     def sleep(self, seconds: float) -> None:
         self.run(self.client.network.sleep(seconds))
 

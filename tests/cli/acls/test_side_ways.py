@@ -22,12 +22,11 @@ def test_a_delay_topic_takes_records_only_from_writers_of_its_targets(site):
     site.admin("topic create t -p 1", "topic create near -p 1 -c delay.target.topic=t")
     site.admin("topic create dlq.far -p 1 -c delay.target.topic=near")
     site.allow("ALL topic:*", "ALL group:*")
-    site._as_user = True
-    site.write("dlq.far", b"allowed")
+    site.write_as_user("dlq.far", b"allowed")
     site.add([acl("WRITE topic:t", AclPermission.DENY)])
     for topic in "near", "dlq.far":
         with pytest.raises(ClientError, match="to the topic t, so this needs WRITE"):
-            site.write(topic, b"denied")
+            site.write_as_user(topic, b"denied")
     for line in (
         f"config set --group g {NAME}=dlq.far",
         "topic create mine -p 1 -c delay.target.topic=near",
