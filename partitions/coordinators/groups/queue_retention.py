@@ -7,7 +7,7 @@ Settings also outlive their group, so its deletion leaves a marker (`mark_delete
 A broker asks only when the default `retention.ms` would delete something. Without an answer,
 nothing is deleted by age until the next check.
 
-    share_group_topics  [group]  ->  [error, [topic id, ...]]
+    queue_topics  [group]  ->  [error, [topic id, ...]]
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ from raftlog.types import ReplicaId
 
 log = get_logger()
 
-OPERATION: Final = "share_group_topics"
+OPERATION: Final = "queue_topics"
 MARKER_EPOCH: Final = 0
 """The leader epoch of the state that marks a deleted group. Real leaders have higher ones."""
 SLICE = 50
