@@ -43,6 +43,7 @@ OF_ONE_COORDINATOR = (
     "partitions.coordinators.groups.share.state_coordinator",
     "partitions.coordinators.groups.share.state_records",
     "partitions.coordinators.groups.streams",
+    "partitions.coordinators.transactions.connections",
     "partitions.coordinators.transactions.coordinator",
     "partitions.coordinators.transactions.records",
     "partitions.coordinators.transactions.request_queues",

@@ -25,7 +25,7 @@ HANDED_ON = {
 OF_THE_WHOLE_BROKER = {
     *("coordinators", "coordinator_calls", "state_coordinators", "member_memory", "rewinds"),
     *("admission", "markers", "leader", "backoff", "bounds", "idle_partitions", "isolation"),
-    *("reading", "traffic", "dead_letters", "dead_letter_batch"),
+    *("reading", "traffic", "dead_letters", "dead_letter_batch", "queue_retention", "share_topics"),
 }
 """The modules of `partitions.coordinators` in which an exception ends the process."""
 
