@@ -58,21 +58,21 @@ def test_names_of_the_cluster(shell: Terminal, mock: MockCluster) -> None:
     assert "red-one" in shown and "red-two" in shown
     at = f"-b {mock.bootstrap}"
     assert shell.line_after(f"quorate consume {at} bl\t") == f"quorate consume {at} blue "
-    assert shell.line_after("quorate config describe --broker 1 log.retention.b\t") == (
+    assert shell.line_after("quorate config describe --broker 1 log.retention.by\t") == (
         "quorate config describe --broker 1 log.retention.bytes "
     )
 
 
 def test_a_setting_waits_for_its_value(shell: Terminal) -> None:
     create = "quorate topic create t"
-    assert shell.line_after(f"{create} -c retention.b\t") == f"{create} -c retention.bytes="
-    assert shell.line_after(f"{create} --config=retention.b\t") == (
+    assert shell.line_after(f"{create} -c retention.by\t") == f"{create} -c retention.bytes="
+    assert shell.line_after(f"{create} --config=retention.by\t") == (
         f"{create} --config=retention.bytes="
     )
-    assert shell.line_after("quorate config set --topic t retention.b\t") == (
+    assert shell.line_after("quorate config set --topic t retention.by\t") == (
         "quorate config set --topic t retention.bytes="
     )
-    assert shell.line_after("quorate broker start --set log.retention.b\t") == (
+    assert shell.line_after("quorate broker start --set log.retention.by\t") == (
         "quorate broker start --set log.retention.bytes="
     )
 
