@@ -14,6 +14,7 @@ from metadata.settings.consistency import DEAD_LETTERS
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.authorization import REFUSALS
 from partitions.api.framework.context import RequestContext, guarded
+from partitions.api.framework.delay_permissions import targets_of
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource, topic_resource
 
@@ -34,7 +35,10 @@ def needs_check(
         return False
     # An account may set up queues without reading them: it gains nothing from their usual topic.
     usual = services.settings.dead_letters_prefix + group
-    return topic != usual or access.is_allowed(context, Operation.READ, topic_resource(usual))
+    return topic != usual or any(
+        access.is_allowed(context, Operation.READ, topic_resource(name))
+        for name in (usual, *targets_of(services.image(), usual))
+    )
 
 
 def check(

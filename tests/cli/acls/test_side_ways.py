@@ -55,3 +55,11 @@ def test_a_queue_is_protected_before_its_first_worker_and_set_up_without_reading
     site.allow("CREATE topic:*", "WRITE topic:dlq.*", "ALL group:q")
     assert site.user("queue create q --partitions 1").code == 0
     assert "needs READ on all topics" in site.user(f"config set --group q {NAME}=dlq.mine").err
+
+
+def test_a_reader_of_a_delay_topics_target_cannot_have_records_copied_into_it(site):
+    site.admin("topic create q -p 1", "topic create mine -p 1")
+    site.admin("topic create dlq.q -p 1 -c delay.target.topic=mine")
+    site.admin(f"config set --group q {NAME}=dlq.q")
+    site.allow("ALTER_CONFIGS group:q", "READ topic:mine")
+    assert "needs READ on all topics" in site.user(f"config set --group q {COPY}=true").err
