@@ -59,11 +59,14 @@ class _Scan(NamedTuple):
 
 
 class Folder:
-    """Implements `ObjectStoreBackend` with files below a root folder, which must exist. With
-    `is_private`, only their owner may use the files and directories that it creates."""
+    """Implements `ObjectStoreBackend` with files below a root folder, which must exist.
+
+    The files and directories that it creates are closed to other users. Their group keeps what the
+    umask allows, because brokers may share a folder through it, unless `is_private` is set.
+    """
 
     def __init__(self, root: str, *, sync: bool = True, is_private: bool = False) -> None:
-        self._mode = 0o700 if is_private else 0o777
+        self._mode = 0o700 if is_private else 0o770
         self._root = Path(root)
         self._scans: dict[str, _Scan] = {}
         with self._errors():

@@ -465,6 +465,16 @@ def test_a_file_and_its_directories_are_synced_before_it_counts(
     assert steps == [("file", False), ("/c/t", True), ("/c", True), ("/", True)]
 
 
+@pytest.mark.parametrize(("is_private", "mode"), [(False, 0o770), (True, 0o700)])
+def test_other_users_cannot_read_a_folders_objects(tmp_path: Path, is_private, mode) -> None:
+    before = os.umask(0)
+    try:
+        folder.Folder(str(tmp_path), is_private=is_private).put("a/b", 1, iter([b"x"]))
+    finally:
+        os.umask(before)
+    assert [(tmp_path / x).stat().st_mode & 0o777 for x in ("a", "a/b")] == [mode, mode & 0o666]
+
+
 def test_a_folder_is_never_created_and_forgets_abandoned_files(tmp_path: Path) -> None:
     with pytest.raises(ObjectStoreDenied, match="there is no folder"):
         folder.Folder(str(tmp_path / "missing"))
