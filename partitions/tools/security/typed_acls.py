@@ -68,6 +68,11 @@ def typed_principal(text: str) -> str:
         return EVERYBODY
     kind, colon, rest = text.partition(":")
     prefix = f"{kind.strip().capitalize()}{colon}"
+    if prefix in ("Users:", "Groups:"):
+        raise Invalid(
+            f"a principal begins with {USER_PREFIX} or {GROUP_PREFIX}, not with {prefix}. "
+            f"If that is part of a user's name, put {USER_PREFIX} before it"
+        )
     if prefix == GROUP_PREFIX:
         name = typed_name(rest, "group")
         if name == WILDCARD:

@@ -53,6 +53,8 @@ def test_a_prefix_need_not_be_a_name_and_the_cluster_has_none():
     ("changes", "part"),
     [
         ({"principal": "User: "}, "name is missing"),
+        ({"principal": "Users:carol"}, "not with Users:"),
+        ({"principal": "groups:sales"}, "not with Groups:"),
         ({"principal": "Group:*"}, "no wildcard"),
         ({"principal": "ali\u200bce"}, "invisible"),
         ({"name": " "}, "name is missing"),
