@@ -22,8 +22,8 @@ def check(ctx: click.Context, output: str, target: Target) -> None:
     """List a running cluster's security problems, worst first, and how to fix them.
 
     It checks every broker's settings, the certificates of its ports, the ACLs and the users. Ports
-    on loopback addresses count as protected. Exits with 1 if it finds a problem, or if something
-    cannot be checked.
+    on loopback addresses count as protected, except for the peer port if clients log in. Exits with
+    1 if it finds a problem, or if something cannot be checked.
 
     If ACLs are enforced, you need the permissions to describe the cluster and its settings. To see
     the brokers' certificates, the command connects without a client certificate, so the brokers'
