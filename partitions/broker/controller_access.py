@@ -106,9 +106,10 @@ class ControllerAccess:
         """Forward an admin operation to the controller, and call `on_done` once this broker's copy
         of the metadata reflects the result.
 
-        If the operation creates partitions, also wait until every live broker knows their leaders,
-        or until `due_us`: clients use a new topic at once, through any broker, and not all of them
-        retry.
+        If the operation creates partitions, also wait until every live broker knows their leaders:
+        clients use a new topic at once, through any broker, and not all of them retry. That wait
+        takes at most half of the time from the controller's answer to `due_us`, because the
+        client's timeout started earlier, and it must still receive the response.
         """
 
         def answered(answer: RpcAnswer) -> None:
@@ -127,7 +128,8 @@ class ControllerAccess:
             reply = ControllerReply(ErrorCode.NONE, None, items)
             grown = [item.values["topic_id"] for item in items if "topic_id" in item.values]
             if grown and not arguments.get("validate_only"):
-                due = self._reactor.now_us() + LEADERS_WAIT_US if due_us is None else due_us
+                now_us = self._reactor.now_us()
+                due = now_us + LEADERS_WAIT_US if due_us is None else (now_us + due_us) // 2
                 self._visibility.when_everywhere(position, grown, due, lambda: on_done(reply))
             else:
                 # the call has succeeded, even if this broker's image lags behind

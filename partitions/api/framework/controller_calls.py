@@ -210,11 +210,8 @@ class ControllerCalls:
                 self.audit.changed(context, zip(items.subjects, names, strict=False))
 
         def ask() -> None:
-            # New partitions get half of the remaining time to elect leaders. The client's timeout
-            # started earlier, and it must still receive the response.
-            due_us = (self.reactor.now_us() + when_us) // 2
             replied = guarded(context, call.replied)
-            self.controller.call(operation, {"items": items.asked, **extra}, replied, due_us)
+            self.controller.call(operation, {"items": items.asked, **extra}, replied, when_us)
 
         call = ControllerCall(body, items, show, record, self.timeouts, when_us, show_error)
         if mutations is None or is_trial or self.mutation_quota(context) is None:

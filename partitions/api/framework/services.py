@@ -138,8 +138,9 @@ class ControllerRequests(Protocol):
         `metadata.quorum.controller_operations` lists the operations that take a list of `items`,
         and their arguments. `on_done` runs exactly once, immediately or within a bounded time. If
         possible, it runs only after this broker's copy of the metadata shows the change, and every
-        live broker knows the leaders of new partitions. The call waits for those two things until
-        `due_us` at most, or for a default time if that is None.
+        live broker knows the leaders of new partitions. After the controller's answer, the call
+        waits for those leaders for half of the time until `due_us`, the request's deadline, or for
+        a default time if that is None.
         """
 
     def use_mutations(

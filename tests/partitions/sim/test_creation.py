@@ -246,3 +246,11 @@ def test_reassignments_that_need_several_entries_all_take_effect(monkeypatch) ->
     cluster.run(topics.reassign(client, {TopicPartition("t", n): [3, 2, 1] for n in range(5)}))
     moved = cluster.controller().broker.metadata.image.topic("t").partitions
     assert [[each.node for each in one.replicas] for one in moved] == [[3, 2, 1]] * 5
+
+
+def test_the_wait_for_starting_brokers_leaves_time_for_the_first_election() -> None:
+    """The cluster takes more than half of the request's timeout to start."""
+    cluster = SimCluster(1)
+    cluster.start()
+    cluster.run(cluster.client().create_topic("t", 1, 3))
+    assert not missing(cluster, "t", 1)
