@@ -63,7 +63,8 @@ def test_consumers_read_both_tiers_from_any_replica_also_after_a_snapshot():
     async def first_on(node, offset):
         request = fetch((TOPIC, 0, offset), rack_id="any", part_bytes=5000)
         address = await client.locate(NodeDestination(node))
-        (part,) = (await client.send(address, request, version=12)).responses[0].partitions
+        consumer = cluster.client()  # A connection from before a crash would break at its next use.
+        (part,) = (await consumer.send(address, request, version=12)).responses[0].partitions
         return part.error_code or split_batches(part.records)[0][0].base_offset
 
     async def story():
