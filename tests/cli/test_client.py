@@ -120,7 +120,7 @@ def test_a_client_id_stays_text(quorate, simulated, monkeypatch):
     assert out.replace("\n", "").isprintable()
 
 
-def test_brokers_that_are_down_or_too_old_are_named_and_the_others_listed(quorate, busy):
+def test_brokers_that_are_down_or_of_kafka_are_named_and_the_others_listed(quorate, busy):
     def unknown(context, request):
         raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, "no such API")
 
@@ -129,9 +129,9 @@ def test_brokers_that_are_down_or_too_old_are_named_and_the_others_listed(quorat
     result, rows = listed(quorate)
     assert result.code == ExitCode.FAILED
     assert rows["flood"]["brokers"] == [1]
-    down, old = [line for line in result.err.splitlines() if line.startswith("quorate:")]
+    down, other = [line for line in result.err.splitlines() if line.startswith("quorate:")]
     assert "clients are missing: broker 3 at" in down
-    assert "broker 2 at" in old and "0.6.0 or later" in old
+    assert "broker 2 at" in other and "only quorate does" in other
     busy.brokers[1].broker.sessions.handlers[ApiKey.LIST_CLIENTS] = unknown
     result = quorate("client", "list")
     assert (result.code, result.out) == (ExitCode.FAILED, "")

@@ -72,7 +72,7 @@ async def collect(client: Client) -> ClientListing:
     found: dict[_Key, _Parts] = {}
     for node, answer in sorted(answers.items()):
         if answer is None:
-            why = "it does not count its clients, which takes quorate 0.6.0 or later"
+            why = "it does not count its clients, which only quorate does"
             missing.append(Failed(f"broker {node} at {addresses[node]}: {why}"))
         elif not isinstance(answer, ClientError):
             for each in answer.clients:
