@@ -8,7 +8,6 @@ directory, because nothing else outlives a container.
 from __future__ import annotations
 
 import json
-import os
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -16,6 +15,7 @@ from typing import Final
 from cli.terminal.output import note
 from metadata.settings.retention import RETENTION_SETTINGS
 from partitions.tools.apply.declarations import Declarations, DeclaredTopic
+from raftlog import system
 
 FILE_NAME: Final = "applied-retention.json"
 _NAMES: Final = frozenset([each.name for each in RETENTION_SETTINGS])
@@ -50,7 +50,7 @@ def remember(declared: Declarations, data: Path) -> None:
         with path.open("w") as file:
             json.dump(_rows(declared), file)
             file.flush()
-            os.fsync(file.fileno())
+            system.sync(file.fileno())
     except OSError as error:
         note(f"quorate: cannot record the applied retention in {path}: {error.strerror}")
 
