@@ -33,7 +33,7 @@ _SMALL: Final = 2**60
 _UNFILLED: Final = "the record's content does not fill its length"
 
 
-class RecordScan:
+class BatchScan:
     """One pass over the records of a batch, which can be made in steps.
 
     Its unit of work is a record or a header. Its results cover the records up to `number`.
@@ -190,11 +190,9 @@ class RecordScan:
         return work
 
 
-def scan_records(
-    data: bytes, count: int, *, keys: bool = False, values: bool = False
-) -> RecordScan:
-    """Make a whole `RecordScan` at once."""
-    scan = RecordScan(data, count, keys=keys, values=values)
+def scan_records(data: bytes, count: int, *, keys: bool = False, values: bool = False) -> BatchScan:
+    """Make a whole `BatchScan` at once."""
+    scan = BatchScan(data, count, keys=keys, values=values)
     scan.advance(len(data) + 1)
     return scan
 

@@ -16,7 +16,7 @@ _NO_AGE_MS = 0
 """At this time no record is old, so only `retention.bytes` deletes any."""
 
 
-class Queues(Protocol):
+class UnfinishedWork(Protocol):
     """Knows the records that queues have not finished, which retention by age must keep."""
 
     def may_keep(self, replica: Replica) -> bool:
@@ -33,7 +33,7 @@ class RetentionSweep:
         self._reactor = reactor
         self._manager = manager
         self._sweep = Sweep(reactor, "retention", self._retain)
-        self.queues: Queues | None = None
+        self.queues: UnfinishedWork | None = None
 
     def enforce(self) -> None:
         """Propose a new log start for every partition led here that exceeds its retention.

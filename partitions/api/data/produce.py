@@ -25,7 +25,6 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import Any
 
 from metadata.cluster.image import Topic
 from metadata.settings import TopicConfig
@@ -616,7 +615,7 @@ class _Produce(Gather[schema.ProduceResponse | None]):
 
 def handle(
     services: DataServices, context: RequestContext, request: schema.ProduceRequest
-) -> Answer[Any]:
+) -> Answer[schema.ProduceResponse | None]:
     """Append all batches, and respond when each has its outcome or at the timeout.
 
     With acks=0 there is no response.

@@ -21,7 +21,7 @@ from partitions.records.record import invalid
 from partitions.records.scan import (
     SCANNED_BYTES_MAX,
     TIMESTAMP_MAX,
-    RecordScan,
+    BatchScan,
     hides_time,
     renumbered,
 )
@@ -69,7 +69,7 @@ class Starts:
 
     __slots__ = ("keys", "may_have_headers", "values")
 
-    def __init__(self, scan: RecordScan) -> None:
+    def __init__(self, scan: BatchScan) -> None:
         self.keys = scan.key_starts
         self.values = scan.value_starts
         self.may_have_headers = b"_schema_id" in scan.data
@@ -87,7 +87,7 @@ class LargeBatch:
         self._header = header
         self.config = config
         self._accepted = accepted
-        self._scan: RecordScan | None = None
+        self._scan: BatchScan | None = None
         self._error: KafkaError | None = None
 
     def decompress(self) -> None:
@@ -115,7 +115,7 @@ class LargeBatch:
         scan.untimely = [each for each in scan.untimely if base + each[1] != NO_TIMESTAMP]
         self.is_done = scan.is_done or bool(scan.keyless or scan.untimely)
 
-    def result(self) -> RecordScan:
+    def result(self) -> BatchScan:
         """Hand over the scan, once it `is_done`. Raise KafkaError if it has failed."""
         scan, self._scan = self._scan, None
         if self._error is not None:
@@ -211,7 +211,7 @@ class RecordChecks:
 
     def _scan_or_defer(
         self, body: memoryview, header: BatchHeader, config: TopicConfig, accepted: range | None
-    ) -> RecordScan:
+    ) -> BatchScan:
         if self.scanned is not None and self.scanned.config == config:
             return self.scanned.result()
         if header.records_count <= STEP_WORK:
@@ -228,7 +228,7 @@ class RecordChecks:
 
     def _scan_at_once(
         self, body: memoryview, header: BatchHeader, config: TopicConfig, accepted: range | None
-    ) -> RecordScan:
+    ) -> BatchScan:
         count = header.records_count
         if count > RECORDS_MAX:
             text = f"the batch has {count} records, and this topic takes at most {RECORDS_MAX}"
@@ -244,14 +244,14 @@ class RecordChecks:
         self._work += len(data) // _BYTES_PER_WORK - STEP_WORK
         return data
 
-    def _advance(self, scan: RecordScan, work_max: int) -> bool:
+    def _advance(self, scan: BatchScan, work_max: int) -> bool:
         self._work += STEP_WORK  # as above
         work = scan.advance(work_max)
         self._work += work - STEP_WORK
         return scan.is_done
 
     def _check_records(
-        self, header: BatchHeader, scan: RecordScan, config: TopicConfig, accepted: range | None
+        self, header: BatchHeader, scan: BatchScan, config: TopicConfig, accepted: range | None
     ) -> None:
         reasons: dict[int, str] = {}
         if accepted is not None:
@@ -295,9 +295,9 @@ def _is_plausible(header: BatchHeader, accepted: range) -> bool:
 
 def _new_scan(
     data: bytes, header: BatchHeader, config: TopicConfig, accepted: range | None
-) -> RecordScan:
+) -> BatchScan:
     base = header.base_timestamp
-    return RecordScan(
+    return BatchScan(
         data,
         header.records_count,
         needs_keys=config.compacts,
@@ -317,7 +317,7 @@ def _with_latest(
     return batch, parse_header(batch)
 
 
-def _with_offsets_in_order(header: BatchHeader, scan: RecordScan) -> tuple[memoryview, BatchHeader]:
+def _with_offsets_in_order(header: BatchHeader, scan: BatchScan) -> tuple[memoryview, BatchHeader]:
     """Renumber the records' offset deltas from 0.
 
     Consumers compute offsets from them, and would otherwise skip or repeat records.

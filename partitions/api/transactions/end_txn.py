@@ -15,7 +15,7 @@ from partitions.api.framework.gather import Gather
 from partitions.api.transactions.errors import OPEN, shown
 from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.runtime.open_changes import Producer
-from partitions.coordinators.transactions.connections import ClientConnection
+from partitions.coordinators.transactions.connections import RequestConnection
 from partitions.coordinators.transactions.coordinator import MARKERS_US, STALE_CONNECTION
 from partitions.coordinators.transactions.transaction import BUMPS_EPOCH
 from partitions.errors import ErrorCode
@@ -42,7 +42,7 @@ def handle(
     body = _Response(error_code=OPEN.value)
     gather: Gather[_Response] = Gather()
     producer = Producer(request.producer_id, request.producer_epoch)
-    connection = ClientConnection(context.connection_id, context.connected_us)
+    connection = RequestConnection(context.connection_id, context.connected_us)
 
     async def end() -> None:
         decide = partial(coordinator.end, name, producer, request.committed, version, connection)

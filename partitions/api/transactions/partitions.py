@@ -13,7 +13,7 @@ from partitions.api.framework.gather import Gather
 from partitions.api.transactions.errors import OPEN, shown
 from partitions.api.transactions.services import TransactionServices
 from partitions.coordinators.runtime.open_changes import Producer
-from partitions.coordinators.transactions.connections import ClientConnection
+from partitions.coordinators.transactions.connections import RequestConnection
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import CONSUMER_OFFSETS, INTERNAL_TOPICS
 from partitions.security import (
@@ -105,7 +105,7 @@ def _add(
     if wanted.verify_only:
         coordinator.check_partitions(name, producer, faults, answer)
     else:
-        connection = ClientConnection(context.connection_id, context.connected_us)
+        connection = RequestConnection(context.connection_id, context.connected_us)
         coordinator.add_partitions(name, producer, faults, connection, answer)
     return results
 
@@ -178,7 +178,7 @@ def add_offsets(
             try:
                 coordinator = services.transactions.find(name)
                 added = [(CONSUMER_OFFSETS, partition)]
-                connection = ClientConnection(context.connection_id, context.connected_us)
+                connection = RequestConnection(context.connection_id, context.connected_us)
                 error = await Call(
                     partial(coordinator.add_partitions, name, producer, added, connection)
                 )

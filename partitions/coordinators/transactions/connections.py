@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 
-class ClientConnection(NamedTuple):
+class RequestConnection(NamedTuple):
     """The connection on which a request has arrived."""
 
     id: int
@@ -33,7 +33,7 @@ class TransactionConnections:
         self._open: dict[str, tuple[int, int]] = {}
         """By transactional id: the connection that has last added a partition, and when."""
 
-    def added(self, name: str, connection: ClientConnection | None, now_us: int) -> None:
+    def added(self, name: str, connection: RequestConnection | None, now_us: int) -> None:
         """Note that partitions were added to a transaction: by the client on `connection`, or
         else by their leader."""
         if connection is None:
@@ -44,7 +44,7 @@ class TransactionConnections:
     def ended(self, name: str) -> None:
         self._open.pop(name, None)
 
-    def may_end(self, name: str, connection: ClientConnection) -> bool:
+    def may_end(self, name: str, connection: RequestConnection) -> bool:
         """Return whether an EndTxn on `connection` was surely sent for the open transaction."""
         own, since_us = self._open.get(name, self._inherited)
         return connection.id == own or connection.opened_us >= since_us

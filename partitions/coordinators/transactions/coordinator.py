@@ -15,7 +15,7 @@ from partitions.coordinators.runtime.open_changes import NO_PRODUCER, Producer
 from partitions.coordinators.runtime.state import Done, StateChange
 from partitions.coordinators.transactions import records, transaction
 from partitions.coordinators.transactions.connections import (
-    ClientConnection,
+    RequestConnection,
     TransactionConnections,
 )
 from partitions.coordinators.transactions.markers import MarkerSender
@@ -457,7 +457,7 @@ class TransactionCoordinator(PartitionCoordinator):
         name: str,
         producer: Producer,
         partitions: Iterable[TopicPartition],
-        connection: ClientConnection | None,
+        connection: RequestConnection | None,
         done: Done,
     ) -> None:
         """Add partitions to the producer's transaction, or begin one. `connection` is the
@@ -520,7 +520,7 @@ class TransactionCoordinator(PartitionCoordinator):
         producer: Producer,
         commits: bool,
         version: int,
-        connection: ClientConnection,
+        connection: RequestConnection,
         done: OnProducer,
     ) -> None:
         """Handle EndTxn: commit or abort the transaction. `done` is called when the decision is

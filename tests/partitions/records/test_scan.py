@@ -9,7 +9,7 @@ import pytest
 from partitions.errors import KafkaError
 from partitions.records import Record
 from partitions.records.record import decode_record, encode_record
-from partitions.records.scan import RecordScan
+from partitions.records.scan import BatchScan
 
 SIZES = (0, 1, 63, 64, 200, 8191, 8192, 20_000)
 TIMELY = range(-64, 64)
@@ -49,7 +49,7 @@ def decoded(data, count):
 
 
 def scanned(data, count, step):
-    scan = RecordScan(data, count, needs_keys=True, deltas=TIMELY)
+    scan = BatchScan(data, count, needs_keys=True, deltas=TIMELY)
     while not scan.is_done:
         assert 0 < scan.advance(step) <= step
     return scan.latest, scan.untimely, scan.keyless, scan.misnumbered
