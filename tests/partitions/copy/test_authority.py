@@ -32,8 +32,8 @@ from partitions.copy.model import (
 from partitions.errors import ErrorCode
 from tests.partitions.copy.kit import committed, mutate
 from tests.partitions.copy.pair import PLACE, everything
+from tests.partitions.copy.standby import SECURE, Standby
 from tests.partitions.copy.test_hidden import show
-from tests.partitions.copy.test_standby import SECURE, Standby
 
 TOPIC, GROUP, LITERAL, PREFIXED, DENY, ALLOW = 2, 3, 3, 4, 2, 3
 DAY, WEEK, MONTH = (str(days * 86_400_000) for days in (1, 7, 30))

@@ -16,7 +16,7 @@ from partitions.errors import ErrorCode
 from partitions.records import Record
 from tests.partitions.copy.kit import mutate, values
 from tests.partitions.copy.pair import everything
-from tests.partitions.copy.test_standby import SECURE, Standby
+from tests.partitions.copy.standby import SECURE, Standby
 
 WAIT_S = 20
 

@@ -16,11 +16,11 @@ from partitions.copy.mirror.following import Mirror, MirrorTarget
 from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.model import AclBinding, TopicSelection, Unprotected
 from partitions.testing.logs import quiet_logs
+from tests.partitions.copy.acls import create, delete
 from tests.partitions.copy.kit import SECOND_US, Site, mutate, secret, values
 from tests.partitions.copy.pair import everything
+from tests.partitions.copy.standby import SECURE, Standby
 from tests.partitions.copy.stories import ACLS_ON
-from tests.partitions.copy.test_refusals import create, delete
-from tests.partitions.copy.test_standby import SECURE, Standby
 
 LITERAL, PREFIXED, DENY, ALLOW, ALL, READ, WRITE = 3, 4, 2, 3, 2, 3, 4
 EVE = AclBinding(2, "t", LITERAL, "User:eve", "*", READ, ALLOW)

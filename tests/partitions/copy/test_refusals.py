@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import pytest
-from msgspec.structs import astuple, replace
+from msgspec.structs import replace
 
-from metadata.cluster.acls import Acl, AclFilter
 from metadata.settings.consistency import DEAD_LETTER_PREFIX, DEAD_LETTERS
-from partitions.client import CONTROLLER, TopicPartition, configs, offsets, topics, users
-from partitions.client.acls import create_request, delete_request
+from partitions.client import TopicPartition, configs, offsets, topics, users
 from partitions.client.configs import ConfigOwnerType
 from partitions.copy.backup.planned_points import RestoreSelection
 from partitions.copy.backup.restore import BackupRestore, RestoreOptions
@@ -23,6 +21,7 @@ from partitions.copy.model import (
     Quota,
 )
 from partitions.testing.logs import quiet_logs
+from tests.partitions.copy.acls import create, delete
 from tests.partitions.copy.kit import SECOND_US, Site, committed, mutate, values
 from tests.partitions.copy.stories import ACLS_ON
 
@@ -34,14 +33,6 @@ HOST_NAME = "app.example"
 
 def acl(topic, permission=ALLOW, host="*", pattern_type=3):
     return AclBinding(2, topic, pattern_type, "User:app", host, 3, permission)
-
-
-async def create(client, *acls):
-    await client.request(CONTROLLER, create_request([Acl(*astuple(each)) for each in acls]))
-
-
-async def delete(client, *acls):
-    await client.request(CONTROLLER, delete_request([AclFilter(*astuple(each)) for each in acls]))
 
 
 @pytest.fixture

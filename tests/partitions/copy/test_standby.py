@@ -8,8 +8,7 @@ from unittest.mock import patch
 import pytest
 
 from metadata.cluster.acls import AclOperation
-from partitions import wire
-from partitions.client import CONTROLLER, ClientError, configs, imports, offsets, topics, users
+from partitions.client import ClientError, configs, imports, offsets, topics, users
 from partitions.client.configs import ConfigOwnerType
 from partitions.copy import comparison, entries, refusals
 from partitions.copy.cluster import describing, journal
@@ -25,66 +24,10 @@ from partitions.errors import ErrorCode
 from partitions.records import Record
 from partitions.registry import records as registry_records
 from partitions.testing.reading import visible
-from tests.partitions.copy.kit import COMPACTED, SECOND_US, committed, mutate, pause, values
-from tests.partitions.copy.pair import PLACE, Pair, everything
-from tests.partitions.copy.test_hidden import ACLS, show
-
-SECURE = ACLS | {"allow.everyone.if.no.acl.found": "true", "super.users": "User:ANONYMOUS"}
-
-
-class Standby(Pair):
-    def cycle(self):
-        """A new process makes the cycle, so it knows only what the target says."""
-        return self.run(self.new_mirror().cycle())
-
-    def wait(self, seconds):
-        self.run(pause(self.old, seconds), limit_us=600 * SECOND_US)
-
-    def offset(self):
-        return self.run(committed(self.new, "g")).get(PLACE)
-
-    def add_user(self, client, name, password, mechanism=1):
-        key = password * 32 * mechanism
-        self.run(
-            users.import_credentials(
-                client, [users.Credential(name, mechanism, 4096, password, key, key)]
-            )
-        )
-
-    def drop_user(self, name, client=None):
-        schema = wire.alter_user_scram_credentials
-        deletion = schema.ScramCredentialDeletion(name=name, mechanism=1)
-        self.run(
-            (client or self.old).request(
-                CONTROLLER, schema.AlterUserScramCredentialsRequest(deletions=[deletion])
-            )
-        )
-
-    def passwords(self):
-        return sorted(
-            (each.user, each.salt) for each in self.run(users.export_credentials(self.new))
-        )
-
-    def allow(self, client, name, kind=2):
-        acl = wire.create_acls.AclCreation(
-            resource_type=kind, resource_name=name, resource_pattern_type=3, principal="User:app",
-            host="*", operation=2, permission_type=3,
-        )  # fmt: skip
-        self.run(client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[acl])))
-
-    def deny_in_target(self, name, operation, kind=2):
-        """The mirror's user may do all but this with the resource."""
-        acls = [
-            wire.create_acls.AclCreation(
-                resource_type=kind, resource_name=name, resource_pattern_type=3, host="*",
-                principal="User:ANONYMOUS", operation=each, permission_type=permission,
-            )
-            for each, permission in ((AclOperation.ALL, 3), (operation, 2))
-        ]  # fmt: skip
-        self.run(self.new.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=acls)))
-
-    def allowed(self):
-        return [acl.resource_name for acl in self.run(describing.list_acls(self.new))]
+from tests.partitions.copy.kit import COMPACTED, committed, mutate, values
+from tests.partitions.copy.pair import PLACE, everything
+from tests.partitions.copy.standby import SECURE, Standby
+from tests.partitions.copy.test_hidden import show
 
 
 def test_a_topic_that_is_not_mirrored_blocks_unless_it_is_left_out():

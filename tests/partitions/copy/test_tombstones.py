@@ -13,7 +13,7 @@ from partitions.records import Record
 from partitions.testing.reading import bounds, latest, visible
 from tests.partitions.copy.kit import COMPACTED, mutate
 from tests.partitions.copy.pair import everything
-from tests.partitions.copy.test_standby import Standby
+from tests.partitions.copy.standby import Standby
 
 
 class Table(Standby):
