@@ -276,12 +276,16 @@ def of_share_groups(
 ) -> Iterator[HealthWarning]:
     """Warn about share groups whose consumers get no more records because a limit is reached, and
     about those whose failing records will lead there."""
-    for key, reason in nsmallest(SHARE_GROUPS_MAX, bounds.exhausted(leader)):
+    failing = nsmallest(SHARE_GROUPS_MAX, bounds.exhausted(leader))
+    full = nsmallest(SHARE_GROUPS_MAX, bounds.reached(leader))
+    if failing or full:  # Leaders are not told when a group is deleted.
+        leader.forget_deleted_groups()
+    for key, reason in failing:
         if (topic := image.topics.get(key.topic_id)) is not None:
             where = f"{topic.name}-{key.partition}"
             text = f"share group {key.group_id} keeps retrying records of {where}: {reason}"
             yield HealthWarning(HealthCause.SHARE_GROUP_FAILING, text, [topic.name])
-    for key, reason in nsmallest(SHARE_GROUPS_MAX, bounds.reached(leader)):
+    for key, reason in full:
         if (topic := image.topics.get(key.topic_id)) is not None:
             text = f"share group {key.group_id} gets no new records of {topic.name}-{key.partition}"
             yield HealthWarning(HealthCause.SHARE_GROUP_FULL, f"{text}: {reason}", [topic.name])

@@ -79,3 +79,8 @@ class RestingWindows:
         leadership has changed."""
         for key in [x for x in self._kept if x.partition == partition and x.topic_id == topic_id]:
             del self._kept[key]
+
+    def forget_group(self, group_id: str) -> None:
+        """Drop the cached share partitions of a group that was deleted."""
+        for key in [x for x in self._kept if x.group_id == group_id]:
+            del self._kept[key]

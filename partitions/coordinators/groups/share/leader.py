@@ -676,9 +676,10 @@ class ShareLeader:
             led.rest()
 
     def forget_deleted_groups(self) -> None:
-        """Drop the metrics of share groups that were deleted. For each group that has metrics but
-        no open share partition on this broker, its coordinator is asked whether it still exists."""
-        for group_id in sorted(self.traffic.groups.keys() - self._of_group.keys() - self._doubted):
+        """Drop the metrics and cached windows of share groups that were deleted. A group that has
+        any, but no open share partition on this broker, is looked up at its coordinator."""
+        known = {*self.traffic.groups, *[key.group_id for key, _ in self.resting]}
+        for group_id in sorted(known - self._of_group.keys() - self._doubted):
             self._doubted.add(group_id)
             self.exists(group_id, partial(self._forget_if_deleted, group_id))
 
@@ -686,6 +687,7 @@ class ShareLeader:
         self._doubted.remove(group_id)
         if error is ErrorCode.GROUP_ID_NOT_FOUND and group_id not in self._of_group:
             self.traffic.forget(group_id)
+            self.resting.forget_group(group_id)
 
     def leadership(self, replica: Replica) -> None:
         """Close the share partitions of earlier leader epochs, after this replica has gained or

@@ -9,6 +9,7 @@ import pytest
 from jepsen.mutants import MUTANTS
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
+from partitions import wire
 from partitions.broker.group_settings import share_rules
 from partitions.coordinators.groups.share.backoff import RedeliveryBackoff
 from partitions.coordinators.groups.share.share_partition import (
@@ -22,7 +23,8 @@ from partitions.coordinators.groups.share.share_partition import (
 )
 from partitions.health_causes import HealthCause
 from partitions.ops.warnings import of_share_groups
-from tests.partitions.api.share_groups.kit import GROUP, Member, sharing
+from tests.partitions.api.groupkit import go_on
+from tests.partitions.api.share_groups.kit import GROUP, Member, heartbeat, sharing
 
 
 def rules(**static):
@@ -108,4 +110,26 @@ def test_health_names_the_group_while_other_records_go_on():
     services.reactor.advance(2 * RETRY_US)
     assert member.fetch() == [(0, 0)]
     member.fetch((0, 0, AcknowledgeType.ACCEPT), wait=0)
+    assert warnings() == []
+
+
+def test_the_warning_ends_with_its_group():
+    services, _ = sharing(limits=rules().limits._replace(deliveries=1))
+
+    def warnings():
+        go_on(services)
+        return list(
+            of_share_groups(1, services.image(), services.share_groups, services.share_states)
+        )
+
+    member = Member(services, "a", 1)
+    member.fetch()
+    member.fetch((0, 0, AcknowledgeType.RELEASE), (1, 9, AcknowledgeType.ACCEPT), wait=0)
+    member.client.session.close()
+    heartbeat(services, GROUP, "any", -1)
+    assert warnings() == warnings() != [], "it is only empty"
+    admin = Member(services, "admin", 2)
+    admin.client.send(42, 2, wire.delete_groups.DeleteGroupsRequest(groups_names=[GROUP]))
+    assert admin.receive().results[0].error_code == 0
+    warnings()  # Asks the coordinator.
     assert warnings() == []
