@@ -154,7 +154,7 @@ async def _warn_of_new_group(client: Client, name: str, group: str) -> None:
     if await describe(client, group, [GroupProtocol.SHARE]) is None:
         note(
             f"quorate: warning: if {name} is only a topic, and not yet a queue, its new group "
-            "skips the messages that are there already. To check that, you need the permission "
+            "has no dead-letter topic. To check that, you need the permission "
             f"DESCRIBE_CONFIGS on the group {group}"
         )
 
