@@ -49,7 +49,8 @@ def apply(
 
     It also adds partitions to existing topics, and applies the settings that the file names. It
     deletes nothing, and a second run changes nothing. The whole file is checked before the first
-    change. In the file, `rooms` are delay topics:
+    change. It exits with 7 if a topic has fewer replicas than the file says, and is not gaining
+    them. In the file, `rooms` are delay topics:
 
     \b
     [topics.orders]

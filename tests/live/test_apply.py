@@ -55,7 +55,7 @@ def test_dev_is_ready_with_the_file_and_schemas_are_checked_before_any_change(fi
 
         def apply():
             options = ("-ojson", "--timeout=60", f"--registry={ready['schema_registry']}")
-            return command(ready["bootstrap"], "apply", str(file), *options)
+            return command(ready["bootstrap"], "apply", str(file), "--max-replicas=1", *options)
 
         assert json.loads(apply().out) == []
         file.with_name("place.avsc").write_text(json.dumps(PLACE).replace('"int"', '"string"'))

@@ -16,7 +16,7 @@ from partitions.tools.apply.declarations import ApplyStep, Declarations, Differe
 from partitions.tools.apply.overlapping import for_all
 from partitions.tools.apply.schemas import SchemaComparison
 from partitions.tools.apply.topics import POLL_S, TopicComparison
-from partitions.tools.errors import TimedOut
+from partitions.tools.errors import Differs, TimedOut
 from partitions.tools.notices import ProgressReporter, note, waiting
 from partitions.tools.registry_client.client import RegistryClient
 from partitions.tools.registry_client.connecting import registry_of
@@ -42,7 +42,7 @@ def apply_declarations(
 
     Nothing is changed before all changes are validated. The call returns when the cluster shows
     them and the new partitions have leaders. If it raises Failed, calling it again makes the
-    remaining changes.
+    remaining changes. If a topic has too few replicas, it raises Differs after all other changes.
     """
     registry = RegistryClient(registry_of(target)) if declared.schemas else None
     with connected(target) as client:
@@ -60,7 +60,9 @@ def apply_declarations(
         run.take(steps)
         if run.changes and not dry_run:
             with waiting("waiting for the leaders of the new partitions"):
-                _verify(client, compare, run, wait_s)
+                steps = _verify(client, compare, run, wait_s)
+    if lacking := [f"{each.location}: {each.shortfall}" for each in steps if each.shortfall]:
+        raise Differs("; ".join(lacking))
 
 
 class _Run:
@@ -138,9 +140,9 @@ async def _take(take: Callable[[], Awaitable[object]], location: str) -> None:
 
 def _verify(
     client: Client, compare: Callable[[], list[ApplyStep]], run: _Run, wait_s: float
-) -> None:
+) -> list[ApplyStep]:
     """Wait until the cluster matches the file of `quorate apply`, and the new partitions have
-    leaders.
+    leaders. Return the steps of the differences that cannot be removed.
 
     A difference may remain because a broker lags, or because a concurrent `quorate apply` with
     another file has, say, created a topic with fewer partitions. A difference that does not go away
@@ -163,7 +165,7 @@ def _verify(
         ]
         if not missing:
             run.take(steps)  # Only warnings are left.
-            return
+            return steps
         if now_s() >= deadline:
             raise TimedOut(f"the changes were accepted, but after {wait_s:g} s {missing[0]}")
         complete(client.network.sleep(POLL_S))

@@ -90,7 +90,8 @@ class ApplyStep(NamedTuple):
     """One idempotent operation of `quorate apply`, such as creating a topic. Calling `take`
     performs it, which removes the listed `differences` between the file and the cluster.
 
-    If `take` is None, there is only a `warning`, about a difference that cannot be removed.
+    If `take` is None, there is only a `warning` or a `shortfall`, about a difference that cannot be
+    removed.
     """
 
     location: str
@@ -100,6 +101,8 @@ class ApplyStep(NamedTuple):
     stage: str = ""
     """A name for a run of steps in which those of different locations may be taken at the same
     time. A step without one is taken by itself."""
+    shortfall: str = ""
+    """Says what the cluster lacks, if no step can add it. The run then fails at its end."""
 
 
 @contextmanager

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Final, TypeVar
 
 from metadata.cluster.feature_levels import DELAY_TOPICS
+from metadata.input.text import hint
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.retention import deletes_more
@@ -32,6 +33,7 @@ from partitions.tools.apply.declarations import (
 )
 from partitions.tools.apply.overlapping import for_all
 from partitions.tools.errors import AlreadyExists, Failed
+from partitions.tools.words import counted
 
 D = TypeVar("D", bound=DeclaredSettings)
 
@@ -246,10 +248,18 @@ class TopicComparison:
                 steps += await self._growing_delay_topics(topic, count)
         elif 1 < count < len(present):
             steps.append(_staying(topic, "partitions", len(present), count, "none can be removed"))
+        # A partition that is being reassigned already lists the replicas that it gains.
         factor = min((len(each.replica_nodes) for each in present), default=-1)
-        if topic.replication_factor not in (-1, factor):
-            why = "`quorate topic reassign` changes that"
-            steps.append(_staying(topic, "replicas", factor, topic.replication_factor, why))
+        wanted = topic.replication_factor
+        cure = hint("quorate topic reassign", name, options=f"--replication-factor {wanted}")
+        if 0 <= factor < wanted:
+            text = (
+                f"{name} has {counted(factor, 'replica')}, not {wanted}: {cure} adds the rest, "
+                f"and --max-replicas {factor} accepts a small cluster"
+            )
+            steps.append(ApplyStep(topic.location, [], None, shortfall=text))
+        elif wanted not in (-1, factor):
+            steps.append(_staying(topic, "replicas", factor, wanted, f"{cure} changes that"))
         return steps
 
     async def _growing_delay_topics(self, topic: DeclaredTopic, count: int) -> list[ApplyStep]:

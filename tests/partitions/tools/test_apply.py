@@ -114,9 +114,29 @@ def test_it_changes_only_what_the_file_names(apply, broker, quorate):
         ("orders", "retention.ms", "86400000", "172800000"),
         ("delay.orders", "partitions", "2", "3"),
     ]
-    before, less = partitions(broker), apply("[topics.orders]\npartitions=2\nreplication_factor=3")
+    before, less = partitions(broker), apply("[topics.orders]\npartitions=2")
     assert changes(less) == [] and partitions(broker) == before
-    assert "stays 3, not 2" in less.err and "stays 1, not 3" in less.err
+    assert "stays 3, not 2" in less.err
+
+
+def test_too_few_replicas_fail_it_after_the_other_changes(quorate, simulated, tmp_path):
+    def apply(factor, *options):
+        file = tmp_path / "topics.toml"
+        file.write_text(f"[topics.orders]\nreplication_factor = {factor}\n[topics.other]")
+        return quorate("apply", str(file), *options)
+
+    assert quorate("topic", "create", "orders", "-r", "1").code == 0
+    for options in (["--dry-run"], [], []):
+        failed = apply(3, *options)
+        assert failed.code == ExitCode.DIFFERS and "orders has 1 replica, not 3" in failed.err
+    assert quorate("topic", "describe", "other").code == 0
+    assert apply(3, "--max-replicas=1").code == 0
+
+    client = simulated.client()
+    simulated.run(topics.reassign(client, {TopicPartition("orders", 0): [1, 2, 3]}))
+    assert apply(3).code == 0
+    more = apply(2)
+    assert more.code == 0 and "stays 3, not 2" in more.err
 
 
 @pytest.mark.parametrize(
