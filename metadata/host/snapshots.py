@@ -5,9 +5,10 @@ from __future__ import annotations
 import os
 import shutil
 import time
-from collections.abc import AsyncGenerator, AsyncIterable
+from collections.abc import AsyncGenerator, AsyncIterable, Callable
 from contextlib import aclosing
 from errno import EEXIST
+from operator import gt
 from pathlib import Path
 from random import SystemRandom
 from uuid import uuid4
@@ -17,6 +18,7 @@ import trio
 from metadata.etcd.bbolt.reader import is_database
 from metadata.input.files import MIB, FileKind, InvalidFile, read_bytes
 from metadata.store import arguments, level_marker
+from metadata.store.errors import StaleSnapshot
 from metadata.store.membership import check_address
 from metadata.store.snapshots import LONG_REVISION, MAGIC, RESTORED, read, sealed, successor
 from metadata.store.stale_snapshots import STALE, WARNING
@@ -56,12 +58,19 @@ NO_DATA = ("lost+found", LOCK_NAME, DRAFT)
 interrupted restore."""
 _DRAFTED = f"{DRAFT}/{PROPERTIES}"
 _WAL_MARKER = f"wal{MARKER_SUFFIX}"
+_ADVICE = (
+    "start a majority of the members, or ask for one member's snapshot with --allow-stale, or in "
+    "Python with allow_stale=True"
+)
 _RULE = "a store can only be restored to a new or an empty directory"
 
 
-async def save_parts(parts: AsyncGenerator[bytes, None], path: Path) -> Saved:
-    """Write a snapshot's parts to a file with `save`, and log a warning if the snapshot is
-    stale."""
+async def save_parts(parts: AsyncGenerator[bytes, None], path: Path, allow_stale: bool) -> Saved:
+    """Write a snapshot's parts to a file with `save`. Raises StaleSnapshot.
+
+    Without `allow_stale`, a stale snapshot replaces nothing, and raises even if it was saved. With
+    it, it replaces anything but a newer snapshot.
+    """
     kinds: list[bool] = []
 
     async def noted() -> AsyncGenerator[bytes, None]:
@@ -70,19 +79,57 @@ async def save_parts(parts: AsyncGenerator[bytes, None], path: Path) -> Saved:
                 kinds.append(part == STALE)
             yield part
 
+    def check(draft: Path) -> None:
+        if not any(kinds) or not path.exists() or not path.stat().st_size:
+            return
+        if not allow_stale:
+            raise StaleSnapshot(f"{path} is not replaced, because {WARNING}; {_ADVICE}")
+        if _is_newer(path, draft):
+            raise StaleSnapshot(
+                f"{path} is not replaced, because it has later writes than this member; save to "
+                "another file"
+            )
+
     async with aclosing(parts), aclosing(noted()) as seen, aclosing(sealed(seen)) as pieces:
-        saved = Saved(await save(pieces, path))
+        saved = Saved(await save(pieces, path, check))
     saved.stale = any(kinds)
+    if saved.stale and not allow_stale:
+        raise StaleSnapshot(f"{path} is saved, but {WARNING}; {_ADVICE}")
     if saved.stale:
         log.warning(WARNING, file=str(path))
     return saved
 
 
-async def save(pieces: AsyncIterable[bytes], path: Path) -> int:
+def _is_newer(file: Path, other: Path) -> bool:
+    """Return whether `file` is a snapshot with later changes of keys or users than `other`."""
+
+    def revisions(path: Path) -> tuple[int, int]:
+        saved = _state_in(_content(path))
+        return saved.keys.revision, saved.auth.revision
+
+    try:
+        present = revisions(file)
+    except InvalidFile as error:
+        if isinstance(error.__cause__, OSError):
+            raise error.__cause__ from None
+        return False
+    except ValueError:
+        return False
+    try:
+        return any(map(gt, present, revisions(other)))
+    except (InvalidFile, ValueError) as error:
+        raise StaleSnapshot(
+            f"{file} is not replaced, because the new snapshot cannot be read: {error}"
+        ) from error
+
+
+async def save(
+    pieces: AsyncIterable[bytes], path: Path, check: Callable[[Path], None] = lambda draft: None
+) -> int:
     """Write a file durably and atomically, and return its size in bytes.
 
-    An existing regular file is replaced. Anything else of that name, such as a device, raises
-    FileExistsError.
+    An existing regular file is replaced, unless `check` raises for the complete draft, in a thread.
+    Anything else of that name, such as a device, raises FileExistsError.
     """
     path = _replaceable(path)
     draft = path.with_name(f".{path.name}.{uuid4().hex[:8]}")
@@ -95,6 +142,7 @@ async def save(pieces: AsyncIterable[bytes], path: Path) -> int:
             # Sync before the rename, so that a crash leaves either the old file or the whole new
             # one.
             await trio.to_thread.run_sync(system.sync, file.fileno())
+        await trio.to_thread.run_sync(check, draft)
         draft.rename(path)
     finally:
         draft.unlink(missing_ok=True)
@@ -226,17 +274,24 @@ def restore_into(
 
 def _read(path: Path, bump: int | None) -> StoreMachine:
     try:
-        file = read_bytes(path, SNAPSHOT, lambda head: head.startswith(MAGIC) or is_database(head))
+        file = _content(path)
         if file.startswith(MAGIC + STALE):
             log.warning(WARNING, file=str(path))
-        saved = _read_etcd(file) if is_database(file) else read(file)
-        return successor(saved, time.time_ns() // 1_000_000, bump)
+        return successor(_state_in(file), time.time_ns() // 1_000_000, bump)
     except InvalidFile as error:
         if isinstance(error.__cause__, OSError):
             raise error.__cause__ from None
         raise Misconfigured(f"{path} cannot be restored: {error.cause}") from error
     except ValueError as error:
         raise Misconfigured(f"{path} cannot be restored: {error}") from error
+
+
+def _content(path: Path) -> bytes:
+    return read_bytes(path, SNAPSHOT, lambda head: head.startswith(MAGIC) or is_database(head))
+
+
+def _state_in(file: bytes) -> StoreMachine:
+    return _read_etcd(file) if is_database(file) else read(file)
 
 
 def _read_etcd(file: bytes) -> StoreMachine:

@@ -11,6 +11,7 @@ from contextlib import (
     AbstractContextManager,
     asynccontextmanager,
     nullcontext,
+    suppress,
 )
 from functools import cached_property, partial
 from pathlib import Path
@@ -360,17 +361,22 @@ class Store(AuthMethods):
     async def status(self) -> Status:
         """Return the status of the member that answers. This needs no majority."""
 
-    async def save(self, file: str | os.PathLike[str]) -> Saved:
+    async def save(self, file: str | os.PathLike[str], *, allow_stale: bool = False) -> Saved:
         """Save the current state to a file for `quorate.store.restore`, and return its size in
         bytes.
 
-        Without a majority, this saves what one member has, and the result's `stale` is True.
+        Without a majority, this raises `StaleSnapshot`. It first saves what one member has, unless
+        the file exists. `allow_stale` accepts such a snapshot: the result's `stale` is then True,
+        and only a file with later writes is not replaced.
         """
         path, stale = Path(arguments.path("file", file)), True
-        with trio.move_on_after(min(MAJORITY_US / 1e6, self._timeout_s / 2)):
+        allow_stale = arguments.flag("allow_stale", allow_stale)
+        # Only a caller who accepts a stale snapshot is served by giving up early.
+        wait_s = min(MAJORITY_US / 1e6, self._timeout_s / 2) if allow_stale else self._timeout_s
+        with trio.move_on_after(wait_s), suppress(Unavailable):
             await self._read(Range(b"\0", count_only=True), 0)
             stale = False
-        return await save_parts(self._snapshot(stale), path)
+        return await save_parts(self._snapshot(stale), path, allow_stale)
 
     async def serve_etcd(
         self, address: str | int, *, tls: Tls | bool = True, advertise: str = ""

@@ -21,6 +21,11 @@ class OutcomeUnknown(StoreError):
     """A write timed out. It may have been applied, or may still be: read to find out."""
 
 
+class StaleSnapshot(StoreError):
+    """No majority has confirmed a snapshot, so it may lack acknowledged writes. The text says
+    whether it was saved."""
+
+
 class LeaseLost(StoreError):
     """The lease that a `with` block held was lost, so another process may now hold its lock. On
     trio and asyncio, the block was cancelled."""

@@ -11,7 +11,7 @@ log's entries.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from itertools import groupby, islice
+from itertools import groupby
 from operator import itemgetter
 from struct import Struct
 from typing import Final
@@ -30,7 +30,7 @@ WARNING: Final = (
     "writes, and have some that were never acknowledged"
 )
 MAJORITY_US: Final = 3_000_000
-"""Saving waits this long for a majority before it takes a stale snapshot. An election takes far
+"""A caller who accepts a stale snapshot waits this long for a majority. An election takes far
 less."""
 PART_BYTES: Final = 512 * 1024
 _CHUNK, _ENTRY = range(2)
@@ -109,30 +109,22 @@ def parts_of_replica(replica: MachineReplica[None]) -> Iterator[bytes]:
     return parts_of_log(replica.log, replica.applied)
 
 
-def complete_state(replica: MachineReplica[None]) -> Iterator[StoreMachine | None]:
-    """Compute the store's state with all entries of the replica's log applied, including
-    uncommitted ones. Yield None after each step of work, and finally the state machine.
-
-    That state machine is a copy, unless the replica has already applied all entries. Raises
-    CannotSave.
-    """
-    parts, machine = parts_of_replica(replica), replica.machine
-    if replica.busy or replica.applied < replica.log.last().index:
-        machine = StoreMachine()
-        try:
-            yield from _replay(machine, islice(parts, 1, None))
-        except ValueError as failure:
-            raise CannotSave(str(failure)) from failure
-    assert isinstance(machine, StoreMachine)
-    yield machine
-
-
 def replayed(content: bytes) -> StoreMachine:
     """Replay a stale snapshot of this member's own log, and return the resulting state. Raises
     ValueError."""
     machine = StoreMachine()
-    for _ in _replay(machine, [memoryview(content)[len(STALE) :]]):
-        pass
+    try:
+        for kind, frames in groupby(_frames([memoryview(content)[len(STALE) :]]), itemgetter(0)):
+            bodies = (body for _, body in frames)
+            if kind == _CHUNK:
+                machine.begin_restore(bodies)
+                while machine.step():
+                    pass
+            else:
+                for entry in bodies:
+                    machine.apply(entry, ZERO_POSITION)
+    except CorruptLog as failure:
+        raise ValueError(str(failure)) from failure
     return machine
 
 
@@ -143,24 +135,6 @@ def unframed(content: bytes | bytearray) -> tuple[bytes | None, list[bytes]]:
     for kind, body in _frames([memoryview(content)[len(STALE) :]]):
         (chunks if kind == _CHUNK else entries).append(body)
     return b"".join(chunks) if chunks else None, entries
-
-
-def _replay(machine: StoreMachine, parts: Iterable[bytes | memoryview]) -> Iterator[None]:
-    """Apply the parts of a stale snapshot to an empty machine, yielding between steps. Raises
-    ValueError."""
-    try:
-        for kind, frames in groupby(_frames(parts), key=itemgetter(0)):
-            bodies = (body for _, body in frames)
-            if kind == _CHUNK:
-                machine.begin_restore(bodies)
-                while machine.step():
-                    yield
-            else:
-                for entry in bodies:
-                    machine.apply(entry, ZERO_POSITION)
-                    yield
-    except CorruptLog as failure:
-        raise ValueError(str(failure)) from failure
 
 
 def _frames(parts: Iterable[bytes | memoryview]) -> Iterator[tuple[int, bytes]]:

@@ -119,5 +119,30 @@ def test_a_restarted_survivor_saves_its_whole_log(stopped, survivor, tmp_path, r
         metadata.blocking.open(survivor, stopped[1][1], timeout=2) as store,
         metadata.blocking.connect(*stopped[1], timeout=2) as client,
     ):
-        assert (client if remote else store).save(tmp_path / "file").stale
+        assert (client if remote else store).save(tmp_path / "file", allow_stale=True).stale
     assert restored_keys(tmp_path / "file") == [b"early", b"late"]
+
+
+def test_a_stale_snapshot_that_nobody_asked_for_fails(quorate, stopped, survivor, tmp_path) -> None:
+    file, address = tmp_path / "file", stopped[1][1]
+    with metadata.blocking.open(survivor, address, timeout=2) as store:
+        result = quorate("meta", "snapshot", "save", str(file), "-a", address, "--timeout=2")
+        assert result.code == ExitCode.DIFFERS and "is saved, but" in result.err
+        assert restored_keys(file) == [b"early", b"late"]
+        file.write_bytes(b"anything")
+        with pytest.raises(metadata.StaleSnapshot, match="not replaced"):
+            store.save(file)
+    assert file.read_bytes() == b"anything"
+
+
+def test_a_stale_snapshot_replaces_no_newer_one(quorate, stopped, survivor, tmp_path) -> None:
+    file = tmp_path / "file"
+    save = ("meta", "snapshot", "save", str(file), "-d", str(survivor))
+    assert quorate(*save).code == quorate(*save).code == 0
+    metadata.restore(file, tmp_path / "new", stopped[1][1])
+    with metadata.blocking.open(tmp_path / "new", stopped[1][1]) as store:
+        store.put("newer", "")
+        store.save(file)
+    result = quorate(*save)
+    assert result.code == ExitCode.DIFFERS and "later writes" in result.err
+    assert b"newer" in restored_keys(file)

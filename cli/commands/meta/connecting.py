@@ -12,6 +12,7 @@ from partitions.tools.errors import (
     AlreadyExists,
     AuthenticationFailed,
     Denied,
+    Differs,
     Failed,
     Invalid,
     NotFound,
@@ -101,6 +102,7 @@ def failure(error: StoreError) -> Failed:
     kinds: list[tuple[type[Exception], type[Failed]]] = [
         (errors.Unavailable, TimedOut),
         (errors.OutcomeUnknown, TimedOut),
+        (errors.StaleSnapshot, Differs),
         (errors.InvalidRequest, Invalid),
         (errors.TooLarge, Invalid),
         (errors.LoginFailed, AuthenticationFailed),

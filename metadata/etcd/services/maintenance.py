@@ -11,7 +11,7 @@ import cbor2
 from crc32c import crc32c
 
 from metadata.etcd.alarms import CORRUPT_ALARM, DEACTIVATE, ID_MAX, Alarm
-from metadata.etcd.call import UNAVAILABLE, EtcdCall, GrpcStatus
+from metadata.etcd.call import EtcdCall
 from metadata.etcd.errors import (
     BAD_TRANSFEREE,
     INVALID_ALARM,
@@ -34,14 +34,8 @@ from metadata.etcd.services.backend import EtcdBackend, Rejected, attempt
 from metadata.etcd.snapshots import saved
 from metadata.store.auth.permissions import RequiredAccess
 from metadata.store.snapshots import IDLE_US, OPEN_MAX
-from metadata.store.stale_snapshots import MAJORITY_US, WARNING, complete_state
 from metadata.store.state.rows import MODIFIED, Row
 from raftlog.core import voters_of
-from raftlog.engine import MachineReplica
-from raftlog.errors import CannotSave
-from raftlog.logs import get_logger
-
-log = get_logger()
 
 VERSION: Final = "3.5.13"
 """The store reports this etcd version, by which clients decide which features to use."""
@@ -179,42 +173,25 @@ class MaintenanceService:
     def snapshot(self, call: EtcdCall, request: Any) -> None:
         """Stream the store as an etcd snapshot file.
 
-        If no majority confirms the read in time, send this member's possibly stale state.
+        Unlike in etcd, this needs a majority: the protocol cannot flag a stale snapshot, so the
+        client would replace its last good file.
         """
-        backend, member = self._backend, self._backend.member
+        self._backend.when_current(call, partial(self._snapshot, call))
 
-        def current() -> None:
-            if member.pending.end(number):
-                attempt(call, self._snapshot, call, lambda: saved(backend.keys, backend.auth))
-
-        def late() -> None:
-            attempt(call, self._snapshot, call, lambda: _saved_stale(member.replica))
-
-        if member.pending.full:
-            raise Rejected(TOO_MANY_REQUESTS)
-        member.reads.confirm(current)
-        number = member.pending.add(call, MAJORITY_US, lambda: member.reads.forget(current), late)
-
-    def _snapshot(self, call: EtcdCall, parts: Callable[[], Iterator[tuple[int, bytes]]]) -> None:
+    def _snapshot(self, call: EtcdCall) -> None:
         self._backend.admit(call)  # this member may have caught up
         if call.ended:
             return
         if self._snapshots >= OPEN_MAX:
             call.end(TOO_MANY_REQUESTS)
             return
-        snapshot = _Snapshot(self._backend, call, parts(), self._ended)
+        parts = saved(self._backend.keys, self._backend.auth)
+        snapshot = _Snapshot(self._backend, call, parts, self._ended)
         self._snapshots += 1
         snapshot.send_soon()
 
     def _ended(self) -> None:
         self._snapshots -= 1
-
-
-def _saved_stale(replica: MachineReplica[None]) -> Iterator[tuple[int, bytes]]:
-    """Yield a snapshot that may be stale, and log a warning, since the protocol cannot flag it."""
-    log.warning(WARNING)
-    for machine in complete_state(replica):
-        yield from [(0, b"")] if machine is None else saved(machine.keys, machine.auth)
 
 
 class _Snapshot:
@@ -262,11 +239,7 @@ class _Snapshot:
         if self._call.ended or self._call.queued_bytes:
             return
         self._proceeded = True
-        try:
-            left, part = next(self._parts)
-        except CannotSave as error:
-            self._call.end(GrpcStatus(UNAVAILABLE, f"etcdserver: {error}"))
-            return
+        left, part = next(self._parts)
         if part:
             header = self._backend.header()
             self._call.send(SnapshotResponse(header=header, remaining_bytes=left, blob=part))

@@ -47,7 +47,7 @@ WRONG: dict[str, tuple[Any, ...]] = {
     "max_age": (*NO_SECONDS, -1, None),
     "wait": NO_SECONDS,
     "timeout": NO_SECONDS,
-    "keys_only": NO_FLAG,
+    **dict.fromkeys(("keys_only", "allow_stale"), NO_FLAG),
     "when": (*NO_LIST, [metadata.get("a")], metadata.version("a") == 0),
     **dict.fromkeys(("then", "otherwise"), (*NO_LIST, metadata.delete("a"))),
     **dict.fromkeys(("name", "user", "role", "password"), NO_NAME),

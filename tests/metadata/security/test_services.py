@@ -224,7 +224,7 @@ def test_a_restarted_member_without_a_majority_keeps_its_log_from_strangers(save
         received += part
     assert (b"the value" in received) == saved
     call = store.call(b"", "Snapshot", store.other).request()
-    assert (NO_USER if saved else "changes of users") in store.result(call)
+    assert (NO_USER if saved else "timed out") in store.result(call)
 
 
 @pytest.mark.parametrize("step_bytes", [1, restart.STEP_BYTES])

@@ -6,7 +6,7 @@ import pytest
 
 from metadata.store import stale_snapshots
 from metadata.store.operations import Put
-from metadata.store.stale_snapshots import complete_state, parts_of_replica, replayed
+from metadata.store.stale_snapshots import parts_of_replica, replayed
 from raftlog.errors import CannotSave
 from tests.metadata.store.virtual import VirtualStore
 
@@ -32,8 +32,6 @@ def test_it_has_the_snapshot_and_the_entries_that_are_not_applied(store: Virtual
     assert 0 < member.replica.log.snapshot().position.index < KEYS
     assert len(member.machine.keys) < KEYS
     assert len(replayed(b"".join(parts_of_replica(member.replica))).keys) == KEYS
-    *_, machine = complete_state(member.replica)
-    assert len(machine.keys) == KEYS
 
 
 def test_it_ends_when_the_log_is_compacted_meanwhile(store: VirtualStore) -> None:

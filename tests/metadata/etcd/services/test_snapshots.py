@@ -53,7 +53,7 @@ def test_few_are_sent_at_a_time_and_none_for_ever(client: EtcdClient) -> None:
 
 
 @pytest.mark.parametrize("restarted", [False, True])
-def test_a_member_without_a_majority_sends_all_that_it_has(client: EtcdClient, restarted) -> None:
+def test_a_member_without_a_majority_sends_nothing(client: EtcdClient, restarted) -> None:
     for number in (1, 2, 3) if restarted else (2, 3):
         client.store.service.nodes[number].kill()
     if restarted:
@@ -61,4 +61,4 @@ def test_a_member_without_a_majority_sends_all_that_it_has(client: EtcdClient, r
         client.connect(1)
     call = client.call("Snapshot").request()
     client.store.run_until(lambda: call.ended)
-    assert len(read(b"".join([response.blob for response in call.responses])).keys) == 3
+    assert call.status == TIMED_OUT and not call.responses
