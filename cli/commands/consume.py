@@ -24,11 +24,14 @@ from cli.records.log_starts import LogStartFollower
 from cli.records.ranges import (
     LAST_MAX,
     Ranges,
+    ReadPlan,
     RecordSelection,
     by_time,
+    extended,
     last_records,
     named,
     ranges_of,
+    released,
 )
 from cli.records.rendering import (
     DEFAULT_FORMAT,
@@ -57,7 +60,8 @@ from cli.terminal.output import note, require_stdout
 from cli.terminal.progress import ReachabilityReporter
 from metadata.input.text import hint
 from metadata.input.units import MILLISECONDS
-from partitions.tools.admin.open_transactions import cut_short_warning
+from partitions.tools.admin.connecting import run
+from partitions.tools.admin.open_transactions import held_back_failure, read_ends
 from partitions.tools.admin.topic_partitions import (
     PartitionSelection,
     TopicAndPartition,
@@ -148,8 +152,8 @@ def selection_options(command: Command) -> Command:
             "--until-end",
             "-e",
             is_flag=True,
-            help="Stop at the offsets that were the end when the command started. An open "
-            "transaction stops its partitions earlier, with a warning.",
+            help="Stop at the offsets that were the end when the command started. Exits with 7 "
+            "if an open transaction holds back other producers' records for too long.",
         ),
     ]
     return passed_as("wanted", _selection, options, command)
@@ -275,7 +279,8 @@ def consume(
 
     --timeout limits the wait for the partitions' end offsets. With --until-end, --until or --last,
     and without --group, it also limits the wait for records. Otherwise only --timeout-ms limits
-    that wait.
+    that wait. If an open transaction holds back records that these options select, the command
+    waits for --timeout, or 30 s without it.
     """
     encodings = (key_encoding, value_encoding)
     headers = exact_headers(target)
@@ -301,7 +306,9 @@ def consume(
                 if name in RESET_SETTINGS:
                     start = value
         target = target.without(*RESET_SETTINGS)
-        reader = GroupReader(group, wanted.topics, start, count, wanted.until_end, commit, wants)
+        reader = GroupReader(
+            group, wanted.topics, start, count, wanted.until_end, commit, wants, target.patience_s
+        )
         shown = consume_group(reader, count, printer, target, idle_ms)
     else:
         shown = consume_partitions(wanted, count, printer, target, idle_ms, wants)
@@ -336,14 +343,17 @@ def consume_group(
         try:
             there.also(Address(str(each.host), each.port) for each in found.brokers.values())
             clients.require_topics(found, reader.topics, target)
+            reader.search = lambda ends, wanted: run(
+                target, read_ends, ends, wanted, 0, on_step=interrupts.check
+            )
             source = reader.batches(client, lambda x: is_record(x, None, target, in_group=True))
             source = reader.settled(watched(source, interrupts, there, sys.stdout.buffer))
             source = until_idle(source, idle_ms, reader.has_joined)
             source = reader.matching(source)
             shown = copy(source, count, printer, sys.stdout.buffer, told=reader.ends)
             reader.printed_all()
-            if shown != count:
-                warn_if_cut_short(reader.cut_short())
+            if shown != count and (ends := reader.held_back()):
+                raise held_back_failure(ends)
             return shown
         finally:
             try:
@@ -391,21 +401,17 @@ def consume_partitions(
             there.also(Address(str(each.host), each.port) for each in found.brokers.values())
             partitions = partitions_in(found, wanted, target)
             interrupts.check()
-            source, cut_short = selected(client, partitions, wanted, checked, target)
+            source, held_back = selected(
+                client, partitions, wanted, checked, target, interrupts.check
+            )
             source = matching(within_times(until_idle(source, idle_ms), wanted), wants)
             told = wanted.ends or count is not None
             shown = copy(source, count, printer, sys.stdout.buffer, told=told)
-            if shown != count:
-                warn_if_cut_short(cut_short)
+            if held_back:
+                raise held_back_failure(held_back)
             return shown
         finally:
             clients.close(client)
-
-
-def warn_if_cut_short(ends: dict[TopicAndPartition, int]) -> None:
-    """Warn of the partitions, if any, whose reads open transactions have ended at these offsets."""
-    if ends:
-        note(f"quorate: warning: {cut_short_warning(ends)}")
 
 
 def selected(
@@ -414,9 +420,14 @@ def selected(
     wanted: RecordSelection,
     checked: Callable[[Iterator[list[Message]]], Iterator[list[Message]]],
     target: Target,
+    on_wait: Callable[[], object],
 ) -> tuple[Iterator[list[Message]], dict[TopicAndPartition, int]]:
     """Assign the partitions to the consumer, and return batches of the records at the offsets that
-    the command's options (`wanted`) select. Also return where open transactions cut them short.
+    the command's options (`wanted`) select.
+
+    If open transactions hold back final records, the batches end with Differs. A selection that
+    counts from the end is wrong from its first record on, so for that, the ends of such partitions
+    are returned instead.
 
     `checked` wraps every iterator of batches, including those that find the records for --last, so
     that the caller can run its checks between polls.
@@ -427,20 +438,33 @@ def selected(
         source = checked(read_ranges(client, ranges, wanted, target))
         return chain.from_iterable(within_times(source, wanted))
 
+    def in_order(plan: ReadPlan) -> Iterator[list[Message]]:
+        """Read first and wait later, because --count or a closed pipe may end the read early."""
+        yield from read_ranges(client, plan.ranges, wanted, target)
+        further, held_back = released(plan, wanted, target, on_wait)
+        if further:
+            yield from read_ranges(client, further, wanted, target, has_begun=True)
+        if held_back:
+            raise held_back_failure(held_back)
+
     if not wanted.ends:
         if wanted.since_ms is None and not str(wanted.offset).startswith("-"):
             starts = dict.fromkeys(partitions, _start(wanted.offset))
         else:
-            ranges, _ = ranges_of(client, partitions, wanted, target)
+            ranges = ranges_of(client, partitions, wanted, target).ranges
             starts = {partition: offsets.start for partition, offsets in ranges.items()}
         client.assign([TopicPartition(*partition, start) for partition, start in starts.items()])
         return checked(batches(client, None, target)), {}
-    ranges, cut_short = ranges_of(client, partitions, wanted, target)
+    plan = ranges_of(client, partitions, wanted, target)
+    if not wanted.counts_from_end:
+        return checked(in_order(plan)), {}
+    further, held_back = released(plan, wanted, target, on_wait)
+    ranges = extended(plan, further, wanted)
     if wanted.last is not None:
         ranges = last_records(ranges, wanted.last, records)
         if wanted.last <= RECORDS_PER_POLL:
-            return iter([by_time(records(ranges))]), cut_short
-    return checked(read_ranges(client, ranges, wanted, target)), cut_short
+            return iter([by_time(records(ranges))]), held_back
+    return checked(read_ranges(client, ranges, wanted, target)), held_back
 
 
 def _start(offset: str | int) -> int:
@@ -451,15 +475,22 @@ def _start(offset: str | int) -> int:
 
 
 def read_ranges(
-    client: Consumer, ranges: Ranges, wanted: RecordSelection, target: Target
+    client: Consumer,
+    ranges: Ranges,
+    wanted: RecordSelection,
+    target: Target,
+    *,
+    has_begun: bool = False,
 ) -> Iterator[list[Message]]:
-    """Assign the offset ranges to the consumer, and return batches of their records."""
+    """Assign the offset ranges to the consumer, and return batches of their records. A read that
+    `has_begun` may not skip to a later log start."""
     from confluent_kafka import TopicPartition
 
     ends = {partition: offsets.stop for partition, offsets in ranges.items() if offsets}
     starts = {partition: ranges[partition].start for partition in ends}
     client.assign([TopicPartition(*partition, start) for partition, start in starts.items()])
-    follower = LogStartFollower(client, starts, target) if wanted.follows_log_start else None
+    follows = wanted.follows_log_start and not has_begun
+    follower = LogStartFollower(client, starts, target) if follows else None
     return batches(client, ends, target, follower)
 
 

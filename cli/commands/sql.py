@@ -113,6 +113,9 @@ def sql(
     options apply to all topics of the query. Use them to fetch less data: a WHERE clause filters
     only after the records were fetched.
 
+    If an open transaction holds back other producers' records, the query waits for --timeout, or
+    30 s without it. Then it exits with 7, and does not write --file.
+
     The Python package's extra `tables` must be installed.
     """
     options = TableOptions(**reading)

@@ -88,7 +88,9 @@ class Backup:
 
 
 class _Writer:
-    def __init__(self, backup: Backup, client: Client) -> None:
+    def __init__(self, backup: Backup, client: Client, patience_s: float | None = None) -> None:
+        """Without `patience_s`, what open transactions hold back is left to a later cycle."""
+        self._waits = patience_s is not None
         self._selection = backup.selection
         has_secret = backup.passphrase is not None
         store = BrokersStore(client, backup.store, with_users=has_secret)
@@ -98,8 +100,11 @@ class _Writer:
             store=store.snapshot,
             is_full=backup.is_full,
         )
+        self._source = ClusterSource(
+            client, wanted=backup.selection, users=has_secret, patience_s=patience_s
+        )
         self.copier = BackupWriter(
-            ClusterSource(client, wanted=backup.selection, users=has_secret),
+            self._source,
             self.target,
             cluster_id=partial(cluster_id_of, client),
             network=client.network,
@@ -117,8 +122,8 @@ class _Writer:
             *description.unreadable,
         ]
         held_back = [f"{t.name}-{number}" for t in description.topics for number in t.watermarks]
-        notices = [f"an open transaction holds back the end of {some_of(held_back)}"] * bool(
-            held_back
+        notices = [f"an open transaction holds back the end of {some_of(held_back)}"] * (
+            bool(held_back) and not self._waits
         )
         return {
             "time": None if point is None else iso(point.description.taken_ms),
@@ -130,6 +135,10 @@ class _Writer:
             "damage": damage,
             "differences": [*comparison.differences, *self._selection.unmatched(names)],
             "notices": [*done.notices, *[str(f) for f in done.faults if f.is_cured], *notices],
+            "held_back": [
+                {"topic": topic, "partition": number, "offset": end}
+                for (topic, number), end in sorted(self._source.held_back.items())
+            ],
             "left_out": description.left_out,
             "compared": comparison.counts(),
         }
@@ -151,7 +160,7 @@ def _contents(point: RecoveryPoint | None) -> Document:
 async def create(backup: Backup) -> Document:
     """Run one backup cycle, and return a summary of its recovery point."""
     with running.client_of(backup.cluster) as client:
-        writer = _Writer(backup, client)
+        writer = _Writer(backup, client, backup.cluster.patience_s)
         progress = running.tell_progress(writer.copier.sentence)
         done = await running.beside(writer.copier.cycle(), progress)
         return writer.document(done, writer.copier.progress.bytes)

@@ -8,12 +8,12 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from cli.terminal.output import note
-from partitions.tools.admin.open_transactions import PATIENCE_S
+from partitions.client.read_ends import ReadEnds
 from partitions.tools.admin.topic_partitions import TopicAndPartition
 from partitions.tools.librdkafka import clients
 from partitions.tools.librdkafka.messages import arrived, fetched_watermarks
 from partitions.tools.notices import SILENT_S, waiting
-from partitions.tools.target import Target
+from partitions.tools.target import DEFAULT_PATIENCE_S, Target
 
 if TYPE_CHECKING:
     from confluent_kafka import Consumer, KafkaError, Message, TopicPartition
@@ -28,6 +28,8 @@ _EARLIEST = ("earliest", "smallest", "beginning")
 
 Wants = Callable[["Message"], bool]
 """A function of this type returns whether a record is to be printed."""
+Search = Callable[[dict[TopicAndPartition, int], dict[TopicAndPartition, range]], ReadEnds]
+"""A function of this type looks for final records after a read's ends, without waiting for them."""
 
 
 class GroupReader:
@@ -38,6 +40,9 @@ class GroupReader:
     when the coordinator confirms the commit. So a crash may print records twice, but skips none.
     """
 
+    search: Search
+    """The caller sets this for a read with an end."""
+
     def __init__(
         self,
         group: str,
@@ -47,6 +52,7 @@ class GroupReader:
         until_end: bool,
         commit: bool,
         wants: Wants | None = None,
+        patience_s: float = DEFAULT_PATIENCE_S,
     ) -> None:
         """`start` is a value of `auto.offset.reset`, and applies to partitions without a committed
         offset. The user's client settings must not override it."""
@@ -63,7 +69,11 @@ class GroupReader:
         """The offset reached in each partition that is read to its last stable offset, or to its
         entry in `_high_watermarks`."""
         self._high_watermarks: dict[TopicAndPartition, int] = {}
-        """Each partition's high watermark when this member began to read it."""
+        """Each partition's high watermark when this member began to read it. It is lowered to
+        the last stable offset if no final record lies in between."""
+        self._awaited: dict[TopicAndPartition, int] = {}
+        """For each partition, the offset of a final record that a transaction has held back."""
+        self._patience_s = patience_s
         self._patience_ends: float | None = None
         self._yielded: dict[TopicAndPartition, int] = {}
         self._printed: dict[TopicAndPartition, int] = {}
@@ -196,12 +206,27 @@ class GroupReader:
             return True
         if not self._until_end or self._assigned is None or self._assigned - self._at_end.keys():
             return False
-        if self._patience_ends is None:
-            self._patience_ends = time.monotonic() + PATIENCE_S
-        return not self.cut_short() or time.monotonic() > self._patience_ends
+        if self._patience_ends is None and self._cut_short():
+            # The records up to a high watermark may just be on their way, so poll once more.
+            self._patience_ends = time.monotonic() + self._patience_s
+            return False
+        return not self.held_back() or time.monotonic() > (self._patience_ends or 0)
 
-    def cut_short(self) -> dict[TopicAndPartition, int]:
-        """Return the offsets at which open transactions hold up this member's partitions."""
+    def held_back(self) -> dict[TopicAndPartition, int]:
+        """Return the offsets from which a read with an end still lacks final records."""
+        if not self._until_end:
+            return {}
+        ends = {p: end for p, end in self._cut_short().items() if end > self._awaited.get(p, -1)}
+        if ends:
+            wanted = {p: range(end, self._high_watermarks[p]) for p, end in ends.items()}
+            found = self.search(ends, wanted)
+            self._awaited.update(found.held_back.items())
+            for partition in found.ends.keys() - found.held_back.keys():
+                high = min(self._high_watermarks[partition], found.ends[partition])
+                self._high_watermarks[partition] = high
+        return self._cut_short()
+
+    def _cut_short(self) -> dict[TopicAndPartition, int]:
         return {
             partition: end
             for partition, end in self._at_end.items()
@@ -255,6 +280,7 @@ class GroupReader:
         }
         self._at_end.clear()
         self._high_watermarks.clear()
+        self._awaited.clear()
         self._patience_ends = None
         self._inherited = None
         if not partitions:

@@ -13,8 +13,9 @@ from typing import TYPE_CHECKING, NamedTuple
 from cli.terminal.output import note
 from partitions import client as own
 from partitions.client.offsets import EARLIEST, LATEST
+from partitions.client.read_ends import times_between
 from partitions.tools.admin.connecting import run
-from partitions.tools.admin.open_transactions import await_stable_offsets
+from partitions.tools.admin.open_transactions import lacking_ends, read_ends
 from partitions.tools.admin.topic_partitions import TopicAndPartition, positions
 from partitions.tools.librdkafka import clients
 from partitions.tools.librdkafka.messages import arrived, fetched_watermarks
@@ -68,6 +69,11 @@ class RecordSelection(NamedTuple):
         return self.until_end or self.until_ms is not None or self.last is not None
 
     @property
+    def counts_from_end(self) -> bool:
+        """Return whether the first record to print depends on where the partitions end."""
+        return self.last is not None or (isinstance(self.offset, int) and self.offset < 0)
+
+    @property
     def follows_log_start(self) -> bool:
         """Return whether the read ends, and starts at offsets that the user has not named. Such a
         read may begin later if records were deleted after it has looked up those offsets."""
@@ -80,56 +86,88 @@ def partition_of(message: Message) -> TopicAndPartition:
     return message.topic() or "", message.partition() or 0
 
 
+class ReadPlan(NamedTuple):
+    """The offsets that a selection covers in each partition."""
+
+    ranges: Ranges
+    """Those that can be read now. Even if a range is empty, its start is the offset from which to
+    consume new records."""
+    unstable: Ranges
+    """Those from an open transaction on, which may have final records."""
+    ends: dict[TopicAndPartition, int]
+    """The last stable offsets."""
+
+
 def ranges_of(
     client: Consumer, partitions: list[TopicAndPartition], wanted: RecordSelection, target: Target
-) -> tuple[Ranges, dict[TopicAndPartition, int]]:
-    """Return, for each partition, the range of already written offsets that the selection `wanted`
-    covers. Even if a range is empty, its start is the offset from which to consume new records.
-
-    If the selection ends, also return the offsets at which open transactions cut its ranges short.
-    """
+) -> ReadPlan:
+    """Return the already written offsets that the selection `wanted` covers."""
     # Get the end offsets before looking up the times. In the other order, a record that arrives in
     # between would be found by neither, and be skipped.
-    if wanted.ends:
-        logs, held_up = _stable_offsets(client, partitions, target)
-    else:
-        logs, held_up = _watermarks_of_all(client, partitions, target), []
+    logs = _watermarks_of_all(client, partitions, target)
+    ends = {partition: end for partition, (_, end) in logs.items()}
+    highs = dict(ends)
+    if wanted.ends and wanted.offset != "latest" and _reads_committed(target):
+        highs = _high_watermarks(client, ends, target)
+        # A high watermark that was asked for later may be ahead without any transaction.
+        if behind := [partition for partition in ends if ends[partition] < highs[partition]]:
+            ends |= listed_offsets(client, behind, LATEST, target)
     since, stops = (
         _at(time_ms, partitions, target) for time_ms in (wanted.since_ms, wanted.stop_ms)
     )
-    found = {}
-    for partition, (low, high) in logs.items():
+    ranges, unstable = {}, {}
+    for partition, (low, _) in logs.items():
+        end, high = ends[partition], max(ends[partition], highs[partition])
         if wanted.since_ms is not None:
             start = since.get(partition, high)
         elif isinstance(wanted.offset, str):
-            start = low if wanted.offset == "earliest" else high
+            start = low if wanted.offset == "earliest" else end
         else:
-            start = wanted.offset if wanted.offset >= 0 else max(low, high + wanted.offset)
-        found[partition] = range(start, min(high, stops.get(partition, high)) if low < high else 0)
+            start = wanted.offset if wanted.offset >= 0 else max(low, end + wanted.offset)
+        stop = min(high, stops.get(partition, high))
+        ranges[partition] = range(start, min(end, stop) if low < end else 0)
+        if rest := range(max(start, end), stop):
+            unstable[partition] = rest
     if isinstance(wanted.offset, int):
-        short = [partition for partition in partitions if wanted.offset > logs[partition][1]]
+        short = [each for each in partitions if wanted.offset > max(ends[each], highs[each])]
         if short:
             which = f"partition{'s' * (len(short) > 1)} {named(short, len(wanted.topics) > 1)}"
             note(f"quorate: {which} end{'s' * (len(short) == 1)} before offset {wanted.offset}")
-    cut_short = {partition: logs[partition][1] for partition in held_up}
-    for partition, stop in stops.items():
-        if stop <= cut_short.get(partition, -1):  # The selection ends before the transaction.
-            del cut_short[partition]
-    return found, cut_short
+    return ReadPlan(ranges, unstable, ends)
 
 
-def _stable_offsets(
-    client: Consumer, partitions: list[TopicAndPartition], target: Target
-) -> tuple[dict[TopicAndPartition, tuple[int, int]], list[TopicAndPartition]]:
-    """Return each partition's first and last stable offset, and those with an open transaction."""
-    logs = _watermarks_of_all(client, partitions, target)
+def released(
+    plan: ReadPlan, wanted: RecordSelection, target: Target, on_step: Callable[[], object]
+) -> tuple[Ranges, dict[TopicAndPartition, int]]:
+    """Wait for the open transactions that hold back final records of the selection.
 
-    def ask_again(some: list[TopicAndPartition]) -> dict[TopicAndPartition, int]:
-        return listed_offsets(client, some, LATEST, target)
+    Return the further offsets that can be read then, and the ends of the partitions that still lack
+    records.
+    """
+    if not plan.unstable:
+        return {}, {}
+    times = times_between(wanted.since_ms, wanted.until_ms)
+    found = run(target, read_ends, plan.ends, plan.unstable, target.patience_s, times, on_step)
+    further: Ranges = {
+        partition: range(offsets.start, min(offsets.stop, end))
+        for partition, end in found.ends.items()
+        if (offsets := plan.unstable.get(partition)) and offsets.start < end
+    }
+    return further, lacking_ends(found)
 
-    ends = {partition: end for partition, (_, end) in logs.items()}
-    held_up = await_stable_offsets(ends, _high_watermarks(client, ends, target), ask_again)
-    return {partition: (logs[partition][0], end) for partition, end in ends.items()}, held_up
+
+def extended(plan: ReadPlan, further: Ranges, wanted: RecordSelection) -> Ranges:
+    """Return the plan's ranges together with the `further` ones, for a selection that counts from
+    the end."""
+    ranges = dict(plan.ranges)
+    for partition, offsets in further.items():
+        whole = range(ranges[partition].start, offsets.stop)
+        ranges[partition] = whole[wanted.offset :] if isinstance(wanted.offset, int) else whole
+    return ranges
+
+
+def _reads_committed(target: Target) -> bool:
+    return dict(target.client_settings).get("isolation.level", "").lower() != "read_uncommitted"
 
 
 def _high_watermarks(
@@ -138,8 +176,8 @@ def _high_watermarks(
     """Fetch once at each partition's end, and return the high watermarks of the responses.
 
     librdkafka lists only last stable offsets for a reader of committed records, and a second
-    consumer would cost connections, threads and a login. The result only serves a warning, so a
-    failure is no error: the high watermark is then negative.
+    consumer would cost connections, threads and a login. Our own client asks for those that the
+    fetches leave unknown.
     """
     from confluent_kafka import KafkaException, TopicPartition
 
@@ -151,6 +189,9 @@ def _high_watermarks(
             unanswered.difference_update(map(partition_of, arrived(client, len(ends))))
     high_watermarks = {partition: fetched_watermarks(client, partition)[1] for partition in ends}
     client.assign([])
+    if unknown := [own.TopicPartition(*p) for p, high in high_watermarks.items() if high < 0]:
+        found = run(target, positions, dict.fromkeys(unknown, LATEST)).required()
+        high_watermarks.update(found.items())
     return high_watermarks
 
 

@@ -10,7 +10,9 @@ from partitions.client.client import Client
 from partitions.client.errors import ClientError
 from partitions.client.routing import LeaderDestination, TopicPartition, by_topic
 from partitions.errors import ErrorCode
+from partitions.records.header import LENGTH_PREFIX_BYTES
 from raftlog.addresses import Address
+from raftlog.types import Buffer
 
 FETCH_BYTES: Final = 256 * 1024
 _PRODUCE_VERSIONS: Final = range(3, 13)
@@ -66,6 +68,17 @@ async def committed_sequence(client: Client, partition: TopicPartition, producer
         topic=partition.topic, partition=partition.partition, producer_id=producer_id
     )
     return (await client.request(LeaderDestination(*partition), request)).last_sequence
+
+
+def whole(records: Buffer) -> memoryview:
+    """Return the complete batches, without the partial one that may end a Kafka fetch response."""
+    view, at = memoryview(records), 0
+    while at + LENGTH_PREFIX_BYTES <= len(view):
+        size = LENGTH_PREFIX_BYTES + int.from_bytes(view[at + 8 : at + LENGTH_PREFIX_BYTES])
+        if at + size > len(view):
+            break
+        at += size
+    return view[:at]
 
 
 async def fetch(

@@ -24,7 +24,8 @@ from raftlog.addresses import Address
 from raftlog.time_slices import slices
 
 ONGOING: Final = "Ongoing"
-OPEN: Final = (ONGOING, "PrepareCommit", "PrepareAbort")
+COMMITTING: Final = "PrepareCommit"
+OPEN: Final = (ONGOING, COMMITTING, "PrepareAbort")
 """In the two Prepare states the outcome is decided, but not all partitions have the marker yet."""
 _TOPIC: Final = "__transaction_state"
 _IDS_AT_ONCE: Final = 500
@@ -153,6 +154,23 @@ async def of_producers(
     answers = await client.gather({node: ask(node, to) for node, to in brokers})
     said = [each for some in answers.values() if isinstance(some, list) for each in some]
     return {each.producer_id: each for each in said if isinstance(each, DescribedTransaction)}
+
+
+async def states_of(client: Client, producers: Collection[int]) -> dict[int, str]:
+    """Return the states of these producers' transactions, by producer id.
+
+    Each known broker is asked once. A producer is left out if its coordinator fails, or if the user
+    may not describe its transactional id.
+    """
+    request = wire.list_transactions.ListTransactionsRequest(producer_id_filters=sorted(producers))
+    brokers = sorted(client.routes.brokers.items())
+    answers = await client.gather({node: client.send(to, request) for node, to in brokers})
+    return {
+        each.producer_id: each.transaction_state
+        for answer in answers.values()
+        if not isinstance(answer, ClientError)
+        for each in answer.transaction_states
+    }
 
 
 async def _listed(

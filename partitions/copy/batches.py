@@ -9,7 +9,7 @@ from crc32c import crc32c
 
 from partitions import wire
 from partitions.client import Client, ClientError, TopicPartition, offsets, results
-from partitions.client.records import fetch
+from partitions.client.records import fetch, whole
 from partitions.copy.model import CopyChunk, CopyFaultCause, CopyFaultKind
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import (
@@ -18,22 +18,11 @@ from partitions.records import (
     parse_header,
     with_visibility,
 )
-from partitions.records.header import LENGTH_PREFIX_BYTES, MAX_TIMESTAMP_AT
+from partitions.records.header import MAX_TIMESTAMP_AT
 from partitions.records.imported import cut_batch
 from raftlog.types import Buffer
 
 _TIMESTAMPS: Final = slice(MAX_TIMESTAMP_AT - 8, MAX_TIMESTAMP_AT + 8)
-
-
-def whole(records: Buffer) -> memoryview:
-    """Return the complete batches, without the partial one that may end a Kafka fetch response."""
-    view, at = memoryview(records), 0
-    while at + LENGTH_PREFIX_BYTES <= len(view):
-        size = LENGTH_PREFIX_BYTES + int.from_bytes(view[at + 8 : at + LENGTH_PREFIX_BYTES])
-        if at + size > len(view):
-            break
-        at += size
-    return view[:at]
 
 
 def chunk_of(

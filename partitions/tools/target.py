@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from partitions.tools.client_settings.renewal import CredentialFiles
 
 DEFAULT_TIMEOUT_S = 10.0
+DEFAULT_PATIENCE_S: Final = 30.0
 TIMEOUT_MIN_S: Final = 0.1
 TIMEOUT_MAX_S: Final = 3600
 
@@ -36,6 +37,9 @@ class Target:
     """The files from which the settings came, if there are any."""
     shared_security: Security | None = field(default=None, compare=False, repr=False)
     """What all connections of a long-running program use: see `connecting.long_running`."""
+    patience_s: float = DEFAULT_PATIENCE_S
+    """The longest wait for open transactions that hold back records. It is the timeout, if the user
+    has given one."""
 
     @property
     def servers(self) -> str:

@@ -102,13 +102,14 @@ def test_a_read_that_ends_needs_only_one_consumer(quorate, mock, monkeypatch, op
 
 
 @pytest.mark.parametrize("outcome", [lambda *_: [], KafkaException(KafkaError._TRANSPORT)])
-def test_high_watermarks_that_cannot_be_fetched_fail_nothing(outcome):
+def test_high_watermarks_that_cannot_be_fetched_are_asked_for(outcome, monkeypatch):
     client = Mock()
     client.get_watermark_offsets.side_effect = lambda _, cached=False, timeout=0: (
         (-1001, -1001) if cached else (0, 3)
     )
     client.consume.side_effect = outcome
+    client.offsets_for_times.return_value = []
+    monkeypatch.setattr("cli.records.ranges.run", lambda *_: Mock(required=lambda: {PLACE: 5}))
     wanted = RecordSelection(("t",), until_end=True)
-    target = Target((Address("127.0.0.1", 1),), 0.01)
-    assert ranges_of(client, [("t", 0)], wanted, target) == ({("t", 0): range(3)}, {})
-    client.consume.assert_called()
+    plan = ranges_of(client, [PLACE], wanted, Target((Address("127.0.0.1", 1),), 0.01))
+    assert (plan.ranges, plan.unstable) == ({PLACE: range(3)}, {PLACE: range(3, 5)})

@@ -10,6 +10,7 @@ from confluent_kafka import OFFSET_INVALID, Consumer, KafkaError, KafkaException
 
 from cli.records.group_reader import GroupReader
 from cli.shared_options import Address, Target
+from partitions.client.read_ends import ReadEnds
 from partitions.tools.errors import Failed
 from tests.cli.conftest import Runner
 from tests.cli.mock_cluster import PARTITIONS, MockCluster
@@ -182,16 +183,27 @@ def test_a_jump_by_a_client_setting_is_not_committed(quorate, mock, setting):
     assert committed(mock, group, topic)[1] < 0
 
 
-def test_a_transaction_that_ends_soon_cuts_nothing_short(monkeypatch):
-    monkeypatch.setattr("cli.records.group_reader.PATIENCE_S", 600)
+@pytest.mark.parametrize(
+    ("final", "later", "printed", "lacking"),
+    [
+        pytest.param({}, [], [0], {}, id="nothing final is held back"),
+        pytest.param({("t", 0): 2}, [Event(2), Event(4, end=True)], [0, 2], {}, id="it ends"),
+        pytest.param({("t", 0): 2}, [], [0], {("t", 0): 1}, id="it stays open"),
+    ],
+)
+def test_until_end_waits_for_final_records(final, later, printed, lacking):
     member = Member([Event(0), Event(1, end=True)])
     member.watermarks = (0, 3)
-    reader, source = reading(member, until_end=True)
-    next(source)
-    assert reader.cut_short() == {("t", 0): 1}
-    member.values, member.watermarks = [Event(1), Event(4, end=True)], (0, 9)
-    assert [event.offset() for batch in source for event in batch] == [1]
-    assert reader.cut_short() == {}
+    reader, source = reading(member, until_end=True, patience_s=0 if lacking else 600)
+
+    def search(ends, wanted):
+        assert wanted == {("t", 0): range(1, 3)}
+        member.values = later
+        return ReadEnds(ends, final)
+
+    reader.search = search
+    assert [event.offset() for batch in source for event in batch] == printed
+    assert reader.held_back() == lacking
 
 
 def test_printed_records_are_committed_before_others_get_the_partition() -> None:
@@ -239,4 +251,4 @@ def test_until_end_does_not_chase_the_end_of_a_busy_partition():
     assert [event.offset() for event in next(source)] == [1, 2]
     assert next(source, None) is None
     reader.commit_printed(member, TARGET)
-    assert (member.commits[-1], reader.cut_short()) == ({0: 3}, {})
+    assert (member.commits[-1], reader.held_back()) == ({0: 3}, {})

@@ -36,7 +36,13 @@ def test_a_backup_that_may_see_no_topic_fails(
 ):
     async def create(backup):
         made = {"time": "now", "topics": topics, "omitted": omitted}
-        return made | {"faults": [], "damage": [], "differences": [], "notices": []}
+        return made | {
+            "faults": [],
+            "damage": [],
+            "differences": [],
+            "notices": [],
+            "held_back": [],
+        }
 
     monkeypatch.setattr("cli.copying.backups.create", create)
     result = quorate("backup", "create", str(tmp_path), "-b", "unused.invalid:1", "-o", "json")

@@ -309,7 +309,8 @@ def test_consumers_wait_for_a_transaction_until_it_is_aborted(here: Here) -> Non
     producer.produce("paid", b"lost")
     assert producer.flush(PATIENCE_S) == 0
     here.succeeds("produce", "paid", stdin=b"kept\n")
-    assert here.succeeds("consume", "paid", "--until-end") == ""
+    cut_short = here("consume", "paid", "--until-end", "--timeout=5")
+    assert (cut_short.code, cut_short.out) == (7, ""), cut_short.err
     (row,) = here.json("txn", "list", "--state", "ongoing")
     assert row["transactional_id"] == "till"
     (found,) = here.json("txn", "describe", "till")

@@ -94,6 +94,9 @@ def create(
     resumes where it stopped. Users' credentials are saved only if you give a passphrase and
     authenticate as a super user.
 
+    Without --follow, it waits for open transactions that hold back other producers' records: for
+    --timeout, or 30 s without it. Then it saves the rest, and exits with 7.
+
     At the end, the recovery point is compared with the cluster. Exits with 1 if it lacks something
     that you asked for, or if the backup was damaged, and names each problem. Everything else is
     still saved. If the schemas cannot be copied, it exits with 1 and makes no recovery point.
@@ -101,6 +104,7 @@ def create(
     from cli.copying import backups, running
     from partitions.copy.cluster.describing import HIDDEN_TOPICS
     from partitions.copy.model import TopicSelection
+    from partitions.tools.admin.open_transactions import held_back_failure
 
     if not follow and (metrics is not None or is_given("lag_s")):
         raise Invalid("--max-lag and --metrics need --follow")
@@ -135,6 +139,10 @@ def create(
             "no topic was saved, because this user may not describe any",
             "it needs READ and DESCRIBE_CONFIGS on the topics",
         )
+    if ends := {(x["topic"], x["partition"]): x["offset"] for x in made["held_back"]}:
+        if not problems:
+            raise held_back_failure(ends)
+        note(f"quorate: {held_back_failure(ends)}")
     if problems:
         is_denied = [each["kind"] for each in made["faults"]].count("hidden") == problems
         kind = Denied if is_denied else Failed

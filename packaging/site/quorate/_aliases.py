@@ -20,6 +20,7 @@ MEMBERS = {
     "AuthenticationFailed": "partitions.tools.errors",
     "ClusterUnavailable": "partitions.tools.errors",
     "Denied": "partitions.tools.errors",
+    "Differs": "partitions.tools.errors",
     "Failed": "partitions.tools.errors",
     "Invalid": "partitions.tools.errors",
     "NotFound": "partitions.tools.errors",

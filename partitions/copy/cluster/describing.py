@@ -58,6 +58,10 @@ from partitions.internal_topics import CONSUMER_OFFSETS
 T = TypeVar("T")
 Listed = wire.metadata.MetadataResponseTopic
 Entries = Mapping[str, wire.describe_configs.DescribeConfigsResourceResult]
+Ends = dict[TopicPartition, int]
+Settle = Callable[[Ends, Ends], Awaitable[Ends]]
+"""A function of this type gets the high watermarks and the last stable offsets. It may wait for
+open transactions, and returns the offsets up to which to copy."""
 
 NO_ACLS: Final = NOT_READ[CopySubject.ACL]
 HIDDEN_GROUPS: Final = (
@@ -107,6 +111,7 @@ async def describe_cluster(
     waits_for_groups: bool = True,
     phase: Phase | None = None,
     role: str = "source",
+    settle: Settle | None = None,
 ) -> ClusterDescription:
     """Describe the cluster's current state, with the topics that `wanted` selects.
 
@@ -142,7 +147,7 @@ async def describe_cluster(
     states = await delays.export_state(client, _partitions_of(waiting))
     taken_ms = client.network.wall_ms()
     watermarks = await _high_watermarks(client, _partitions_of(listed))
-    spans = await _spans(client, listed)
+    spans = await _spans(client, listed, partial(settle, watermarks) if settle else None)
     positions = await _with_later_lags(client, positions, watermarks)
     after = await all_metadata(client)
     schemas = _topics_of(after, lambda name: name == registry and is_chosen(name))
@@ -291,7 +296,11 @@ def _partitions_of(topics: Mapping[str, Listed]) -> list[TopicPartition]:
     return [TopicPartition(n, p.partition_index) for n, t in topics.items() for p in t.partitions]
 
 
-async def _spans(client: Client, topics: Mapping[str, Listed]) -> dict[TopicPartition, OffsetSpan]:
+async def _spans(
+    client: Client,
+    topics: Mapping[str, Listed],
+    settle: Callable[[Ends], Awaitable[Ends]] | None = None,
+) -> dict[TopicPartition, OffsetSpan]:
     partitions = _partitions_of(topics)
     ends = await offsets.list_offsets(
         client, dict.fromkeys(partitions, offsets.LATEST), committed=True
@@ -299,6 +308,8 @@ async def _spans(client: Client, topics: Mapping[str, Listed]) -> dict[TopicPart
     known = {
         partition: end.offset for partition, end in ends.items() if not isinstance(end, ClientError)
     }
+    if settle is not None:
+        known = await settle(known)
     starts = await offsets.list_offsets(client, dict.fromkeys(known, offsets.EARLIEST))
     return {
         partition: OffsetSpan(start.offset, max(start.offset, known[partition]))

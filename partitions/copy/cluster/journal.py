@@ -31,7 +31,7 @@ from partitions.client import (
     results,
     topics,
 )
-from partitions.copy.batches import whole
+from partitions.client.records import whole
 from partitions.copy.cluster.current_broker import latest_metadata
 from partitions.copy.cluster.describing import hidden
 from partitions.copy.model import JOURNAL, CopyUnavailable, pages

@@ -23,7 +23,7 @@ from partitions.client import (
     records,
 )
 from partitions.client.configs import ConfigOwnerType
-from partitions.copy.batches import whole
+from partitions.client.records import whole
 from partitions.copy.model import JOURNAL, SCHEMAS, pages
 from partitions.errors import KafkaError
 from partitions.records import iter_records, split_batches

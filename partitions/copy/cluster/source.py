@@ -26,10 +26,13 @@ from partitions.client import (
     offsets,
 )
 from partitions.client.pipeline import IN_FLIGHT_MAX
-from partitions.copy.batches import fetched_chunk, last_batch_of, whole
+from partitions.client.read_ends import await_final_records
+from partitions.client.records import whole
+from partitions.copy.batches import fetched_chunk, last_batch_of
 from partitions.copy.cluster.current_broker import CurrentBroker
 from partitions.copy.cluster.describing import (
     HIDDEN_GROUPS,
+    Ends,
     describe_cluster,
     group_positions,
     hidden,
@@ -82,10 +85,15 @@ class ClusterSource:
         users: bool = False,
         reads_back_cheaply: bool = False,
         phase: Phase | None = None,
+        patience_s: float | None = None,
     ) -> None:
         """Copy the topics whose names `wanted` accepts. With `users`, SCRAM credentials are
         exported too. `reads_back_cheaply` means that the copy's last records can be read without
-        loading whole segments, and so for many partitions at once."""
+        loading whole segments, and so for many partitions at once. With `patience_s`, a description
+        waits so long for open transactions that hold back final records."""
+        self.held_back: dict[TopicPartition, int] = {}
+        """The ends of the partitions for which the last description has waited in vain."""
+        self._patience_s = patience_s
         self.phase = phase or Phase()
         self._reads_back_cheaply = reads_back_cheaply
         self._client = client
@@ -120,6 +128,7 @@ class ClusterSource:
             saved=self._saved_groups,
             waits_for_groups=not self._lacks_groups,
             phase=self.phase,
+            settle=self._settle,
         )
         missing = set(self._groups if found.is_doubted else found.missing_groups or ())
         self._groups = {name: group for name, group in self._groups.items() if name in missing}
@@ -131,6 +140,19 @@ class ClusterSource:
         if isinstance(selection := self._wanted, TopicSelection):
             return replace(found, unnamed=[n for n in found.left_out if not selection.excludes(n)])
         return found
+
+    async def _settle(self, watermarks: Ends, ends: Ends) -> Ends:
+        if self._patience_s is None:
+            return ends
+        found = await await_final_records(
+            self._client,
+            ends,
+            {partition: range(high) for partition, high in watermarks.items()},
+            self._patience_s,
+            on_step=partial(self.phase.begin, "waiting for open transactions"),
+        )
+        self.held_back = {partition: found.ends[partition] for partition in found.held_back}
+        return found.ends
 
     async def with_latest_entries(self, description: ClusterDescription) -> ClusterDescription:
         """Return the last description, with the settings, ACLs, quotas and users read again. If the

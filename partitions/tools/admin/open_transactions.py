@@ -1,60 +1,57 @@
-"""Tells the user that an open transaction has cut a read short.
+"""Tells the user that a read waits for open transactions, or lacks records because of them.
 
-A reader of committed records stops at the last stable offset, the first record of the oldest open
-transaction. That hides all later records, also acknowledged ones of other producers. So a read that
-ends below the high watermark with which it began gets a warning.
+`partitions.client.read_ends` has the rule.
 """
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Mapping
-from typing import Final, TypeVar
+from typing import Final
 
+from partitions.client import Client, TopicPartition
+from partitions.client.read_ends import ALL_TIMES, ReadEnds, await_final_records
 from partitions.tools.admin.topic_partitions import TopicAndPartition
+from partitions.tools.errors import Differs
+from partitions.tools.notices import waiting
 
-PATIENCE_S: Final = 1.0
-"""A read waits this long for open transactions to end, so that short ones cause no warning."""
-_PAUSE_S: Final = 0.1
 _NAMED_MAX: Final = 10
 
-Partition = TypeVar("Partition")
+
+async def read_ends(
+    client: Client,
+    ends: Mapping[TopicAndPartition, int],
+    wanted: Mapping[TopicAndPartition, range],
+    patience_s: float,
+    times: range = ALL_TIMES,
+    on_step: Callable[[], object] = lambda: None,
+) -> ReadEnds:
+    """Run `await_final_records`, and report a long wait."""
+    with waiting(f"waiting up to {patience_s:g} s for open transactions that hold back records"):
+        return await await_final_records(
+            client,
+            {TopicPartition(*partition): end for partition, end in ends.items()},
+            {TopicPartition(*partition): offsets for partition, offsets in wanted.items()},
+            patience_s,
+            times=times,
+            on_step=on_step,
+        )
 
 
-def await_stable_offsets(
-    ends: dict[Partition, int],
-    high_watermarks: Mapping[Partition, int],
-    ask_again: Callable[[list[Partition]], Mapping[Partition, int]],
-) -> list[Partition]:
-    """Wait a moment for the last stable offsets in `ends` to reach the high watermarks.
-
-    Update `ends` with the results of `ask_again`, and return the partitions that are still behind.
-    The first request is sent at once: a high watermark that was asked for a little later than the
-    last stable offset may be ahead without any transaction.
-    """
-
-    def behind() -> list[Partition]:
-        return [partition for partition, end in ends.items() if end < high_watermarks[partition]]
-
-    deadline = time.monotonic() + PATIENCE_S
-    while behind():
-        ends.update(ask_again(behind()))
-        if not behind() or time.monotonic() > deadline:
-            break
-        time.sleep(_PAUSE_S)
-    return behind()
+def lacking_ends(found: ReadEnds) -> dict[TopicAndPartition, int]:
+    """Return the ends of the partitions in which a read lacks records."""
+    return {partition: found.ends[partition] for partition in found.held_back}
 
 
-def cut_short_warning(ends: Mapping[TopicAndPartition, int]) -> str:
-    """Return the warning for partitions that were only read up to these last stable offsets."""
+def held_back_failure(ends: Mapping[TopicAndPartition, int]) -> Differs:
+    """Return the failure of a read that lacks records after these last stable offsets."""
     names = [
         f"{topic} partition {partition} from offset {end}"
         for (topic, partition), end in sorted(ends.items())[:_NAMED_MAX]
     ]
     if len(ends) > _NAMED_MAX:
         names.append(f"and {len(ends) - _NAMED_MAX} more")
-    return (
-        "the result may be incomplete, because an open transaction hides all records of "
-        f"{', '.join(names)}; `quorate txn list --state Ongoing` shows open transactions, and "
-        "`quorate txn list --hanging` those that no coordinator will end"
+    return Differs(
+        f"records are missing, because an open transaction holds back {', '.join(names)}",
+        "end it, or wait longer with --timeout. `quorate txn list --state Ongoing` shows open "
+        "transactions, and `quorate txn list --hanging` those that no coordinator will end",
     )

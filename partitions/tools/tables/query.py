@@ -16,7 +16,8 @@ import pyarrow as pa
 
 from partitions.client import Client
 from partitions.tools.admin import connecting
-from partitions.tools.admin.topic_partitions import why_unlisted
+from partitions.tools.admin.open_transactions import held_back_failure
+from partitions.tools.admin.topic_partitions import TopicAndPartition, why_unlisted
 from partitions.tools.errors import Failed, Invalid, PreconditionFailed
 from partitions.tools.notices import ProgressReporter, note
 from partitions.tools.tables import json_fields
@@ -210,6 +211,11 @@ class _Query:
                 raise _NeedsAllRecords from None
             raise
         commit()  # A file is written without printing.
+        if ends := self._held_back():
+            raise held_back_failure(ends)
+
+    def _held_back(self) -> dict[TopicAndPartition, int]:
+        return {at: end for table in self._tables for at, end in table.held_back.items()}
 
     def _commit(self, sampled: list[_Table], usage: ColumnUsage) -> None:
         """Take the last chance to start again, before the user sees any of the result."""
@@ -260,6 +266,8 @@ class _Query:
             for_sql=True,
             warn=self._warn,
         )
+        if table.held_back:  # The query fails anyway, so other topics and restarts need not wait.
+            self._target = replace(self._target, patience_s=0)
         if sentence := table.unreadable():
             if options.errors != "keep":
                 raise Failed(
@@ -287,6 +295,8 @@ class _Query:
         for table in self._tables:
             if table.failure:
                 return table.failure
+        if isinstance(error, duckdb.BinderException) and (ends := self._held_back()):
+            return held_back_failure(ends)  # The missing records may have the unknown column.
         if missing := _NO_TABLE.search(str(error)):
             if missing[1] in self._listed:
                 return Invalid(

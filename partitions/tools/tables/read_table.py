@@ -6,6 +6,7 @@ import os
 import time
 import warnings
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from datetime import date, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
@@ -51,11 +52,14 @@ def read_table(
     profile: str | None = None,
     client_config: str | os.PathLike[str] | None = None,
     client_settings: Mapping[str, object] | None = None,
-    timeout: float = DEFAULT_TIMEOUT_S,
+    timeout: float | None = None,
 ) -> TopicTable:
     """The committed records that a topic has now, as a stream of Arrow batches.
 
         polars.DataFrame(quorate.read_table("orders", since="1h"))
+
+    If an open transaction holds back other producers' records, this waits for `timeout`, or 30 s
+    without one, and then raises `quorate.Differs`.
 
     Args:
         bootstrap, registry, profile, client_config, client_settings, timeout: These are the options
@@ -75,6 +79,7 @@ def read_table(
     """
     if sentence := extras.missing("quorate.read_table", "tables", extras.TABLES):
         raise ImportError(sentence)
+    from partitions.tools.admin.open_transactions import held_back_failure
     from partitions.tools.tables.table import TopicTable
 
     options = TableOptions(
@@ -102,7 +107,12 @@ def read_table(
     cluster = cluster_of(choice)
     for sentence in cluster.warnings:
         warnings.warn(sentence, stacklevel=2)
-    table = TopicTable(cluster.target(timeout_s), topic, options)
+    target = cluster.target(timeout_s)
+    if timeout is not None:
+        target = replace(target, patience_s=timeout_s)
+    table = TopicTable(target, topic, options)
+    if table.held_back:
+        raise held_back_failure(table.held_back)
     for sentence in filter(None, (table.unreadable(), *table.cautions())):
         warnings.warn(sentence, stacklevel=2)
     return table

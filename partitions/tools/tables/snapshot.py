@@ -9,8 +9,9 @@ from typing import Final
 
 from partitions.client import Client, TopicPartition
 from partitions.client.offsets import EARLIEST, LATEST
-from partitions.tools.admin.connecting import complete, run
-from partitions.tools.admin.open_transactions import await_stable_offsets
+from partitions.client.read_ends import times_between
+from partitions.tools.admin.connecting import run
+from partitions.tools.admin.open_transactions import lacking_ends, read_ends
 from partitions.tools.admin.topic_partitions import (
     PartitionSelection,
     TopicAndPartition,
@@ -57,8 +58,8 @@ class TopicSnapshot:
         self._whole: dict[int, range] = {}
         self._without_late: dict[int, range] = {}
         self.ranges: dict[int, range] = {}
-        self.cut_short: dict[TopicAndPartition, int] = {}
-        """The offsets at which open transactions end ranges that would otherwise go further."""
+        self.held_back: dict[TopicAndPartition, int] = {}
+        """The ends of the ranges that lack final records, because a transaction is open."""
         self._topic_id = run(target, self._find_ranges)
 
     async def _find_ranges(self, client: Client) -> bytes:
@@ -82,25 +83,38 @@ class TopicSnapshot:
         high_watermarks, ends = await client.network.gather(
             [at(LATEST, committed=False), at(LATEST)]
         )
-        held_up = await_stable_offsets(ends, high_watermarks, lambda _: complete(at(LATEST)))
-        firsts, since = await at(EARLIEST), await at(options.since_ms)
-        until = await at(options.until_ms)
         # Timestamps need not rise with offsets, and no request finds the last record before a time.
         # So only the user can tell that the rest of a partition has no row.
         late = {}
         if options.until_ms is not None and options.lateness_ms is not None:
-            late = await at(min(options.until_ms + options.lateness_ms, 2**63 - 1))
+            late = await at(min(options.until_ms + options.lateness_ms, 2**63 - 1), committed=False)
+
+        def stop_of(partition: int, end: int) -> int:
+            return min(end, late.get(partition, end), _bound(options.end_offset, partition, end))
+
+        settled = await read_ends(
+            client,
+            {(self._topic, partition): end for partition, end in ends.items()},
+            {
+                (self._topic, n): range(_bound(options.start_offset, n, 0), stop_of(n, high))
+                for n, high in high_watermarks.items()
+            },
+            self._target.patience_s,
+            times_between(options.since_ms, options.until_ms),
+            lambda: self._on_poll(0),
+        )
+        ends = {partition: end for (_, partition), end in settled.ends.items()}
+        self.held_back = lacking_ends(settled)
+        firsts, since = await at(EARLIEST), await at(options.since_ms)
+        until = await at(options.until_ms)
         for partition, end in ends.items():
             start = _bound(options.start_offset, partition, firsts[partition])
             if options.since_ms is not None:
                 start = max(start, since.get(partition, end))
-            stop = min(end, late.get(partition, end), _bound(options.end_offset, partition, end))
+            stop = stop_of(partition, end)
             self.ranges[partition] = range(start, stop)
             self._without_late[partition] = range(start, min(stop, until.get(partition, stop)))
             self._whole[partition] = range(firsts[partition], end)
-            has_own_end = partition in late or _bound(options.end_offset, partition, end + 1) <= end
-            if partition in held_up and not has_own_end:
-                self.cut_short[self._topic, partition] = end
         return topic_id
 
     @property

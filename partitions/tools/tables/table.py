@@ -10,7 +10,6 @@ from typing import Any, Final, NoReturn
 import numpy as np
 import pyarrow as pa
 
-from partitions.tools.admin.open_transactions import cut_short_warning
 from partitions.tools.errors import Invalid
 from partitions.tools.tables import json_fields
 from partitions.tools.tables.columns import Column, Misfit
@@ -98,6 +97,7 @@ class TopicTable:
         self._has_key = is_selected(selection, "_key")
         unused = Unused(keys=not self._has_key, timestamps=not is_selected(selection, "_timestamp"))
         self._snapshot = TopicSnapshot(target, topic, options, on_poll, unused)
+        self.held_back = self._snapshot.held_back
         self._key = Column(
             "key",
             options.key_format if self._has_key else "bytes",
@@ -185,10 +185,8 @@ class TopicTable:
 
     def cautions(self, selection: Selection = None) -> list[str]:
         """Return warnings about the columns in `selection` (all for None) whose values may surprise
-        the user, such as times that were truncated to microseconds, and about missing rows."""
-        cut_short = self._snapshot.cut_short
+        the user, such as times that were truncated to microseconds."""
         return [
-            *([cut_short_warning(cut_short)] if cut_short else []),
             *json_fields.warnings(self.topic, self.outline, selection, for_sql=self._for_sql),
             *self._cautions_of_values(selection),
             *self._cautions_of_columns(selection),

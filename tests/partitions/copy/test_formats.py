@@ -11,11 +11,12 @@ import pytest
 from msgspec.structs import replace
 
 from docs.generators.metric_tables import markdown
+from partitions.client.records import whole
 from partitions.copy import metrics
 from partitions.copy.backup import layout
 from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.repository import cover, gaps
-from partitions.copy.batches import chunk_of, whole
+from partitions.copy.batches import chunk_of
 from partitions.copy.copier import CopyProgress
 from partitions.copy.model import BackupDamaged, CopyRefused, Quota
 from partitions.errors import KafkaError

@@ -171,7 +171,7 @@ async def test_all_records_come_from_all_copies_and_gaps_are_named(site):
 
 @simulated
 async def test_a_partition_that_was_never_copied_is_named_by_all(site, monkeypatch):
-    async def without_leaders(client, topics):
+    async def without_leaders(client, topics, settle=None):
         return {}
 
     writer = site.process().backup()

@@ -13,7 +13,6 @@ from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from jepsen.clients.kafka import silent
-from tests.live.waiting import wait_for
 
 PATIENCE_S = 60
 START_MS, HOUR_MS = 1_700_000_000_000, 3_600_000
@@ -77,11 +76,9 @@ def only_committed_records_count(topic):
         end(PATIENCE_S)
     producer.begin_transaction()
     topic.send("open")
-    with pytest.warns(UserWarning, match="open transaction"):
-        values = topic.values(client_settings={"isolation.level": "read_uncommitted"})
-    assert values == ["committed"]
+    assert topic.values(client_settings={"isolation.level": "read_uncommitted"}) == ["committed"]
     producer.commit_transaction(PATIENCE_S)
-    wait_for(lambda: topic.values() == ["committed", "open"], PATIENCE_S, "the commit to show")
+    assert topic.values() == ["committed", "open"]
 
 
 def bounds_hold_with_late_records(topic):

@@ -12,9 +12,11 @@ import duckdb
 import pyarrow.parquet
 import pytest
 from confluent_kafka import Producer
-from quorate import UnreadableRecord, kafka_broker, read_table
+from quorate import Differs, UnreadableRecord, kafka_broker, read_table
 
+from cli.records.group_reader import GroupReader
 from partitions.client import TopicPartition
+from partitions.client.read_ends import await_final_records
 from partitions.client.records import produce
 from partitions.records import Record, build_batch
 from partitions.tools import extras
@@ -176,13 +178,23 @@ def test_latest_keeps_its_end_where_nothing_was_compacted(compacted, topic):
         assert len(table.read_all()) == count
 
 
-def test_a_read_that_an_open_transaction_cuts_short_says_so(topic, sql, quorate, bootstrap):
+def test_a_read_fails_if_a_transaction_holds_back_final_records(
+    topic, sql, quorate, bootstrap, tmp_path, monkeypatch
+):
     def consume(*options):
         return quorate("consume", topic.name, "-b", bootstrap, f"--timeout={PATIENCE_S}", *options)
 
     def results():
-        count = sql(f"select count(*) from {topic.name}")
-        return count, consume("-e"), consume("--last=5"), consume("-e", "-g", topic.name)
+        return (
+            sql(f"from {topic.name}", f"--file={tmp_path}/all.csv"),
+            quorate("backup", "create", f"{tmp_path}/backup", "-t", topic.name, "-b", bootstrap),
+            *map(consume, ("-e", "--last=5")),
+            consume("-e", "--offset=-5"),
+            consume("-e", "-g", topic.name),
+        )
+
+    def impatient(client, ends, wanted, patience_s, **more):
+        return await_final_records(client, ends, wanted, 0, **more)
 
     topic.send("first")
     other = Producer(topic.settings | {"transactional.id": topic.name})
@@ -191,21 +203,29 @@ def test_a_read_that_an_open_transaction_cuts_short_says_so(topic, sql, quorate,
     for partition in (0, 1):
         other.produce(topic.name, "undecided", partition=partition)
     assert other.flush(PATIENCE_S) == 0
+    assert consume("-e").code == 0
     topic.send("later")
 
-    hidden = f"{topic.name} partition 0 from offset 1, {topic.name} partition 1 from offset 0; "
-    for result in results():
-        assert result.code == 0 and f"{hidden}`quorate txn list" in result.err, result.err
-    with pytest.warns(UserWarning, match=hidden):
-        assert topic.values() == ["first"]
-    assert topic.values(end_offset={0: 1, 1: 0}) == ["first"]
-    for options in (("--count=1",), ("-X", "isolation.level=read_uncommitted")):
-        assert "transaction" not in consume("-e", *options).err
+    hidden = f"holds back {topic.name} partition 0 from offset 1; "
+    with monkeypatch.context() as patched:
+        for module in ("tools.admin.open_transactions", "copy.cluster.source"):
+            patched.setattr(f"partitions.{module}.await_final_records", impatient)
+        patched.setattr("cli.commands.consume.GroupReader", lambda *x: GroupReader(*x[:-1], 0))
+        for result in results():
+            assert result.code == 7 and hidden in result.err, result.err
+        assert not (tmp_path / "all.csv").exists()
+        assert consume("--last=1", "--count=1").code == 7
+        with pytest.raises(Differs, match=hidden):
+            topic.values()
+    assert topic.values(end_offset=1) == ["first"]
+    parts = (["--count=1"], ["-p1"], ["--until=2020-01-01"], ["-Xisolation.level=read_uncommitted"])
+    for options in parts:
+        assert consume("-e", *options).code == 0
 
     other.abort_transaction(PATIENCE_S)
-    wait_for(lambda: "transaction" not in consume("-e").err, PATIENCE_S, "the abort to show")
     for result in results():
-        assert result.code == 0 and "transaction" not in result.err
+        assert result.code == 0 and "records are missing" not in result.err, result.err
+    assert consume("-e").out.count("later") == 1
     topic.admin.delete_consumer_groups([topic.name])[topic.name].result(PATIENCE_S)
 
 
