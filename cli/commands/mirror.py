@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.commands.backup.options import rate_option, unprotected_option
+from cli.commands.backup.options import rate_option, store_options, unprotected_option
 from cli.input.addresses import AddressText
 from cli.input.paths import UserPath
 from cli.input.values import Seconds
@@ -26,6 +26,7 @@ from partitions.tools.errors import Differs, Failed, Invalid, TimedOut
 
 if TYPE_CHECKING:
     from cli.copying.mirrors import Document, Pair
+    from cli.copying.store import StoreAccess
     from raftlog.addresses import Address
 
 COLUMNS = {
@@ -226,6 +227,7 @@ def _tell(sentences: Sequence[str], output: str, *, shows_all: bool = False) -> 
 )
 @unprotected_option
 @click.option("--dry-run", is_flag=True, help="Only compare the two clusters, and open nothing.")
+@store_options
 @wait_option("How long to wait for the source's clients to stop.")
 @output_option
 @pair_options
@@ -234,6 +236,7 @@ def promote(
     redeliver: bool,
     allow_unprotected: bool,
     dry_run: bool,
+    store: StoreAccess,
     wait_s: float,
     output: str,
     pair: Pair,
@@ -246,7 +249,9 @@ def promote(
     quotas and users of the source.
 
     Exits with 0 if the clusters are equal and the topics are open. Exits with 7 if the topics are
-    open, but something may be missing or be delivered twice.
+    open, but something may be missing or be delivered twice. That includes whatever stays in the
+    source, unless this command leaves it out: topics that are not mirrored or are hidden from this
+    user, and the keys of the source's key-value store. A dry run also exits with 7 for those.
 
     Exits with 1 if the mirroring of a topic has stopped, or a dry run finds a difference, and with
     4 if the source is still in use or differs after --wait. In these cases nothing is opened.
@@ -263,6 +268,7 @@ def promote(
             wait_s=wait_s,
             force=force,
             dry_run=dry_run,
+            store=store,
             redelivers=redeliver,
             allows_unprotected=allow_unprotected,
         )
@@ -278,8 +284,15 @@ def promote(
         emit_rows(output, rows, COLUMNS)
     _tell(done.notices, output, shows_all=done.is_open)  # The command cannot be repeated then.
     _tell(done.obstacles, output)
+    _tell(done.left_behind, output)
     warn_of_ignored_groups(pair.target)
     if not done.obstacles:
+        if done.left_behind:
+            state = "are open for producers" if done.is_open else "can be opened"
+            raise Differs(
+                f"the mirrored topics {state}, but what is named above stays in the source",
+                "do not clear the source out yet",
+            )
         return
     if done.is_open:
         raise Differs("the topics are open for producers, but may lack what is named above")

@@ -93,7 +93,9 @@ class _Writer:
         self._waits = patience_s is not None
         self._selection = backup.selection
         has_secret = backup.passphrase is not None
-        store = BrokersStore(client, backup.store, with_users=has_secret)
+        store = BrokersStore(
+            client, backup.store, with_users=has_secret, is_asked_for=not backup.selection.topics
+        )
         self.target = BackupTarget(
             _repository(backup.location, creates=True),
             passphrase=passphrase_of(backup.passphrase),
@@ -115,6 +117,7 @@ class _Writer:
         cycles, description = self.target.cycles, done.description
         point = cycles.point if done.is_finished else None
         damage, cycles.damage = cycles.damage, []
+        gaps, self.target.gaps = self.target.gaps, []
         comparison = self.copier.compare(done) if point else CopyComparison([])
         names = [
             *[topic.name for topic in description.topics],
@@ -133,6 +136,8 @@ class _Writer:
             "bytes": size,
             "faults": _faults(done.faults),
             "damage": damage,
+            "gaps": _faults(gaps),
+            "unauthorized": point.description.unauthorized if point else [],
             "differences": [*comparison.differences, *self._selection.unmatched(names)],
             "notices": [*done.notices, *[str(f) for f in done.faults if f.is_cured], *notices],
             "held_back": [
@@ -238,6 +243,7 @@ def _point(key: str, point: RecoveryPoint | BackupDamaged) -> Document:
     else:
         cluster_id, contents = point.description.cluster_id, _contents(point)
         problems = [*[str(f) for f in point.faults if not f.is_cured], *point.description.denied]
+        problems += point.description.unauthorized
         state = "faults" if problems else "ok"
     return {
         "time": iso(layout.time_of(key)),
@@ -322,14 +328,26 @@ async def verify(location: BackupLocation, passphrase: str | None, rate: int | N
 
 
 async def prune(
-    location: BackupLocation, *, older_than_ms: int | None, keep: int, dry_run: bool
+    location: BackupLocation,
+    *,
+    older_than_ms: int | None,
+    keep: int,
+    dry_run: bool,
+    drops_left_out: bool = False,
 ) -> Document:
     """Remove old recovery points and the objects that only they need, and return a summary."""
     objects = open_objects(location)
     repository = Repository(objects, TrioSockets(running.CLIENT_ID), ScratchFile)
     before_ms = None if older_than_ms is None else repository.network.wall_ms() - older_than_ms
     phase = Phase()
-    work = pruning.prune(repository, before_ms=before_ms, keep=keep, dry_run=dry_run, phase=phase)
+    work = pruning.prune(
+        repository,
+        before_ms=before_ms,
+        keep=keep,
+        drops_left_out=drops_left_out,
+        dry_run=dry_run,
+        phase=phase,
+    )
     found = await running.beside(work, running.tell_progress(phase.sentence))
     is_versioned: bool | None = False
     if found.bytes:
@@ -371,8 +389,10 @@ async def restore(
         work = BackupRestore(_repository(location), client, choice, options)
         await running.beside(work.prepare(), running.tell_progress(work.phase.sentence))
         on_prepared()
-        snapshot = None if store.is_left_out else work.store
-        writing = _write(work, BrokersStore(client, store), snapshot, options, dry_run=dry_run)
+        snapshot, present = None if store.is_left_out else work.store, BrokersStore(client, store)
+        if snapshot is not None and not await present.is_needed_for(snapshot):
+            snapshot = None
+        writing = _write(work, present, snapshot, options, dry_run=dry_run)
         faults = await running.beside(writing, running.tell_progress(work.copier.sentence))
     description, is_cut = work.written, work.plan.is_cut
     advised = [each.for_cluster(cluster_options) for each in work.findings]

@@ -11,6 +11,7 @@ import msgspec
 import trio
 
 from cli.copying import running
+from cli.copying.store import BrokersStore, StoreAccess
 from metadata.input.dates import iso
 from partitions.client import Address, Client, ClientError, imports
 from partitions.copy.cluster.target import RECHECK_S
@@ -192,6 +193,7 @@ async def promote(
     wait_s: float,
     force: bool,
     dry_run: bool,
+    store: StoreAccess,
     redelivers: bool = False,
     allows_unprotected: bool = False,
 ) -> PromotionOutcome:
@@ -199,7 +201,8 @@ async def promote(
     present step and what is being waited for.
 
     It waits up to `wait_s` for the copy to equal the source. `force` opens the topics even if it
-    does not, and `dry_run` only compares.
+    does not, and `dry_run` only compares. `store` is the source's key-value store, which is only
+    looked at if the promotion is not limited to named topics.
     """
     with pair.clients() as (source, target):
         promotion = Promotion(
@@ -210,4 +213,13 @@ async def promote(
             allows_unprotected=allows_unprotected,
         )
         progress = running.tell_progress(promotion.sentence)
-        return await running.beside(promotion.run(wait_s, force=force, dry_run=dry_run), progress)
+        done = await running.beside(promotion.run(wait_s, force=force, dry_run=dry_run), progress)
+        if pair.topics or store.is_left_out:
+            return done
+        if source is None or done.compared is None:  # It would only be waited for again.
+            keys = ["if the source had a key-value store, its keys are not mirrored"]
+        else:
+            # Without --store, the environment's credentials may be meant for the target's store.
+            store = store if store.addresses else StoreAccess()
+            keys = await BrokersStore(source, store).left_behind()
+        return done._replace(left_behind=(*done.left_behind, *keys))

@@ -31,6 +31,14 @@ UNCHANGED_S: Final = 300.0
 """A snapshot of the key-value store is reused for this long while the revision is unchanged. Then a
 new one is taken, because users and leases change without a new revision."""
 _NO_USERS: Final = "the backup had no passphrase, so it lacks the store's users"
+_MAY_NOT_ASK: Final = (
+    "this user may not ask whether there is a key-value store: it needs DESCRIBE_CONFIGS on the "
+    "cluster"
+)
+_SOURCE_ADVICE: Final = (
+    "give its address with --store, which also uses QUORATE_META_CACERT and QUORATE_META_USER, or "
+    "leave it out with --no-store"
+)
 _ADVICE: Final = (
     "--store gives its address, QUORATE_META_CACERT and QUORATE_META_USER its TLS and "
     "credentials, and --no-store leaves it out"
@@ -47,15 +55,26 @@ class StoreAccess:
     credentials: Mapping[str, Any] = field(default_factory=dict)
     """The keyword arguments for `metadata.connect`, such as TLS options and the user."""
     is_left_out: bool = False
+    bump_revision: int | None = None
+    """For a restore: how far above the saved revision the store continues."""
 
 
 class BrokersStore:
     """Takes and loads snapshots of the key-value store in the cluster that a Kafka client is
     connected to."""
 
-    def __init__(self, client: Client, access: StoreAccess, *, with_users: bool = False) -> None:
+    def __init__(
+        self,
+        client: Client,
+        access: StoreAccess,
+        *,
+        with_users: bool = False,
+        is_asked_for: bool = True,
+    ) -> None:
         """Reach the store through `client` and `access`. Only with `with_users` may a snapshot
-        include the store's users and their credentials."""
+        include the store's users and their credentials. A backup of named topics takes the store
+        along, but it is not `is_asked_for`."""
+        self._is_asked_for = is_asked_for
         self._client = client
         self._access = access
         self._with_users = with_users
@@ -111,14 +130,13 @@ class BrokersStore:
         """Take a snapshot of the key-value store for a recovery point. A failure is reported in the
         result, and does not stop the backup."""
         if self._access.is_left_out:
-            return StoreBackup()
+            return StoreBackup(is_left_out=True)
         try:
             return await self._using(self._snapshot) or StoreBackup()
         except ClientError as error:
             if error.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
                 return StoreBackup(
-                    omitted="this user may not ask whether there is a key-value store: it needs "
-                    "DESCRIBE_CONFIGS on the cluster"
+                    omitted=_MAY_NOT_ASK, is_left_out=True, is_unauthorized=self._is_asked_for
                 )
             return StoreBackup(
                 omitted=f"the key-value store was not found: {error}", has_failed=True
@@ -144,9 +162,29 @@ class BrokersStore:
                 data, text = await copying.without_users(saved), STORE_USERS_LEFT_OUT
                 found = found._replace(data=data, has_credentials=False, omitted=text)
         else:
-            found = StoreBackup(data if await store.count() or await store.leases() else None)
+            found = StoreBackup(data)  # Even without keys, its locks may have given out tokens.
         self._last = revision, now_s, found
         return found
+
+    async def left_behind(self) -> list[str]:
+        """Return a message if the store has keys, which no mirror copies, or may have some."""
+        try:
+            count = await self._using(lambda store: store.count())
+        except (ClientError, StoreError, Invalid) as error:
+            denied = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
+            if isinstance(error, ClientError) and error.code is denied:
+                return [f"in the source, {_MAY_NOT_ASK}; --no-store leaves it out"]
+            return [f"the source's key-value store may have keys: {error}; {_SOURCE_ADVICE}"]
+        if not count:
+            return []
+        return [
+            f"the source's key-value store has {count:,} key(s), which are not mirrored: copy them "
+            "with `quorate backup create --exclude '*'` and `backup restore`, or give --no-store"
+        ]
+
+    async def is_needed_for(self, data: bytes) -> bool:
+        """Return False if the snapshot `data` is empty, and the cluster serves no store."""
+        return not copying.is_empty(read_snapshot(data)) or bool(await self._addresses())
 
     async def check(self) -> None:
         """Raise Failed unless the cluster has a reachable key-value store into which a snapshot can
@@ -173,6 +211,7 @@ class BrokersStore:
         saved = read_snapshot(data)
 
         async def work(store: RemoteStore) -> bool:
+            await copying.skip_revisions(store, saved, self._access.bump_revision, differs)
             await copying.load(store, saved, differs)
             return True
 

@@ -182,7 +182,7 @@ TABLE = {
         Row("debug bundle", f"{SEE}, {SETTINGS}"),
     ),
     "Backups and mirrors": (
-        Row("backup create", READ_ALL, REST),
+        Row("backup create", f"{READ_ALL}, {REST}"),
         Row(
             "backup restore",
             f"{ALTER}, {SET}, CREATE+READ+WRITE+ALTER_CONFIGS topic:*, READ+ALTER_CONFIGS group:*",
@@ -195,7 +195,11 @@ TABLE = {
         ),
         Row("mirror status, in the source", SEE_ALL, f"{REST}, READ topic:delay.*"),
         Row("mirror status, in the target", f"{SEE_ALL}, {REST}", "READ topic:delay.*"),
-        Row("mirror promote, in the source", READ_ALL, REST),
+        Row(
+            "mirror promote, in the source",
+            f"{READ_ALL}, {SETTINGS}",
+            f"{SEE}, DESCRIBE_CONFIGS group:*",
+        ),
         Row(
             "mirror promote, in the target",
             f"{ALTER}, {SET}, READ+WRITE+ALTER+ALTER_CONFIGS topic:*, "

@@ -2,22 +2,25 @@
 
 This is how a backup gets into the store inside Kafka brokers, which, unlike an embedded store,
 cannot be created from a snapshot file. The keys, leases, users and roles are written with ordinary
-requests, so the keys get new revisions and versions.
+requests, so the keys get new revisions and versions. `skip_revisions` first puts those above all
+that the saved store can have reached.
 """
 
 from __future__ import annotations
 
+import time
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from operator import itemgetter
 from typing import Final
 
+from metadata.host.client import RemoteStore
 from metadata.host.store import Store
 from metadata.store import snapshots, values
 from metadata.store.auth import changes
 from metadata.store.auth.changes import ChangeAuth
 from metadata.store.auth.table import Auth, StoreAccount
-from metadata.store.errors import LeaseNotFound, Refused
+from metadata.store.errors import InvalidRequest, LeaseNotFound, PermissionDenied, Refused
 from metadata.store.operations import Grant, Range
 from metadata.store.state.machine import StoreMachine
 from metadata.store.state.rows import MODIFIED
@@ -43,6 +46,27 @@ async def without_users(saved: StoreMachine) -> bytes:
 
     saved.auth.restore([])
     return b"".join([part async for part in snapshots.sealed(parts())])
+
+
+def is_empty(saved: StoreMachine) -> bool:
+    """Return whether a saved store has nothing but its revision."""
+    leases, rows = saved.keys.leases.captured(), saved.keys.rows(b"\0", b"")
+    return not (saved.auth.users or saved.auth.roles or any(leases) or any(rows))
+
+
+async def skip_revisions(
+    store: RemoteStore, saved: StoreMachine, bump: int | None, differs: Callable[[str], None]
+) -> None:
+    """Let `store` continue at the revision of `snapshots.successor`, so that lock tokens keep
+    rising. `differs` gets a sentence if it cannot. Raises StoreError."""
+    revision = snapshots.next_revision(saved.keys.revision, time.time_ns() // 1_000_000, bump)
+    try:
+        await store.ask("skip", revision)
+    except (InvalidRequest, PermissionDenied) as error:
+        differs(
+            f"the key-value store's lock tokens may be lower than before ({error}); reset the "
+            "highest token that each fenced resource has seen"
+        )
 
 
 async def load(store: Store, saved: StoreMachine, differs: Callable[[str], None]) -> None:

@@ -143,6 +143,8 @@ class StoreMember:
         ask_support = ask_support or (lambda found: ask_members(rpc, self.membership.listed, found))
         self.upgrades = Upgrades(reactor, rpc, replica, me, ask_support)
         self.writes = Writes(reactor, rpc, replica, me.node, self.upgrades)
+        self.may_skip: Callable[[], bool] = lambda: False
+        """Whether all members are known to support `Writes.skip_to`."""
         self.lessor = Lessor(reactor, rpc, replica, self.machine, self.writes, me)
         self.watchers = StoreWatchers(self.machine, limits.history_revisions)
         self.session = StoreSession(self.writes, reactor.random)

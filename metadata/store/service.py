@@ -16,6 +16,7 @@
 | `status`        | how many fields the client has | that many fields of a `Status`            |
 | `snapshot`      | whether it may be stale        | null                                      |
 | `snapshot_part` | null                           | bytes, which are empty after the last     |
+| `skip`          | the revision to jump to        | null                                      |
 | `login`         | [user, password]               | null                                      |
 | `describe_auth` | [what, name]                   | the result of `KeyPermissions.describe`   |
 
@@ -75,6 +76,7 @@ from metadata.store.state.results import RangeRows
 from metadata.store.state.rows import KEY, VALUE, Row
 from metadata.store.state.transactions import ROW_BYTES, is_plain_key, read
 from metadata.store.watchers import Changes, Watcher
+from metadata.store.writes import SKIP_REVISION
 from raftlog.cbor_schema import ANYTHING, Bytes, Id, Int, Items, Maybe, tuple_of
 from raftlog.disk.properties import DIRECTORY_ID_BYTES
 from raftlog.errors import PeerFault
@@ -165,6 +167,7 @@ class StoreService:
             ("status", ANYTHING, self._status),
             ("snapshot", ANYTHING, self._snapshot),
             ("snapshot_part", ANYTHING, self._snapshot_part),
+            ("skip", SKIP_REVISION, self._skip),
             ("login", ANYTHING, self._authenticate),
             ("describe_auth", _DESCRIBE, self._describe_auth),
         ):
@@ -248,6 +251,14 @@ class StoreService:
         if client not in self._large.clients and read_bytes(keys, operation, most) > most:
             raise TooLarge(f"the response has more than {most} bytes: upgrade this client", most)
         return key
+
+    def _skip(self, sender: ReplicaId, revision: int, on_answer: OnAnswer) -> None:
+        """Let the revisions jump ahead, before a backup is restored into this running store."""
+        if self._member.may_skip():
+            self._member.writes.skip_to(revision, self._contained(sender.node, on_answer))
+        else:
+            text = "only the store of brokers can skip revisions, from feature level 10 on"
+            _refuse(InvalidRequest(text), on_answer)
 
     def _refuses(self, on_answer: OnAnswer) -> bool:
         full = self._member.pending.full

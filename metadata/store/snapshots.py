@@ -84,6 +84,11 @@ def first_revision(saved: int, wall_ms: int) -> int:
     return now_us if now_us > saved else saved + GAP
 
 
+def next_revision(saved: int, wall_ms: int, bump: int | None) -> int:
+    """Return `first_revision`, or the revision that lies `bump` above `saved` if that is given."""
+    return first_revision(saved, wall_ms) if bump is None else saved + bump
+
+
 def is_successor(cluster_id: str) -> bool:
     """Return whether the store with this id continues an earlier store: it was restored from a
     backup, or recovered by force after the loss of a majority."""
@@ -100,8 +105,7 @@ def successor(saved: StoreMachine, wall_ms: int = 0, bump: int | None = None) ->
     new.level = LEVEL_MAX
     for lease, ttl in saved.keys.leases.captured():
         new.keys.leases.grant(lease, ttl)
-    last = saved.keys.revision
-    revision = first_revision(last, wall_ms) if bump is None else last + bump
+    revision = next_revision(saved.keys.revision, wall_ms, bump)
     rows = sorted(saved.keys.rows(b"\0", b""), key=itemgetter(MODIFIED))
     new.keys.restore(revision, revision, rows)
     new.auth.restore(saved.auth.captured(tokens=False))

@@ -29,14 +29,16 @@ from metadata.store.state.machine import (
     level_of_write,
 )
 from metadata.store.upgrades import Upgrades
-from raftlog.cbor_schema import Bytes, Items
+from raftlog.cbor_schema import Bytes, Int, Items
 from raftlog.disk.forced_recovery import TERM_JUMP
-from raftlog.engine import MachineReplica
+from raftlog.engine import MachineReplica, Outcome
 from raftlog.errors import GroupOffline, NotLeader, Overloaded, PeerFault
 from raftlog.seams import Reactor, Timer
 from raftlog.types import ReplicaId
 
 WRITE: Final = "store_write"
+SKIP: Final = "store_skip"
+SKIP_REVISION: Final = Int(1, 2**62)
 _WRITES: Final = Items(
     Bytes(REQUEST_BYTES_MAX + WRITE_HEAD_BYTES_MAX + ACTOR_BYTES_MAX), high=100_000
 )
@@ -139,6 +141,21 @@ class _Proposals:
             self._replica.propose(encode_skip(revision, machine.level), lambda *ended: None)
         self._checked_term = state.term
 
+    def skip(self, sender: ReplicaId, revision: int, on_reply: OnReply) -> None:
+        """Propose a jump to `revision`, and reply once it is committed, or has failed."""
+        refusal = RpcAnswer(error=NOT_LEADER, message="this member does not lead")
+
+        def ended(outcome: Outcome, result: object) -> None:
+            on_reply(RpcAnswer() if outcome is Outcome.DONE else refusal)
+
+        if not self.propose([], []):  # The check for restored disks comes first in a term.
+            on_reply(refusal)
+            return
+        try:
+            self._replica.propose(encode_skip(revision, self._machine.level), ended)
+        except (NotLeader, Overloaded, GroupOffline):
+            on_reply(refusal)
+
     def _propose_entry(self, writes: list[bytes], senders: list[OnTaken]) -> None:
         entry, count = encode_entry(writes, self._machine.level), len(writes)
         self._replica.propose(entry, lambda outcome, result: self._ended(count, senders))
@@ -177,6 +194,7 @@ class Writes:
         self._proposals = _Proposals(reactor, replica, machine)
         replica.watch_leadership(lambda state: self._leader_changed())
         rpc.serve(WRITE, _WRITES, self._forwarded, urgent=False)
+        rpc.serve(SKIP, SKIP_REVISION, self._proposals.skip)
 
     def __len__(self) -> int:
         return len(self._waiting)
@@ -189,6 +207,15 @@ class Writes:
         (`encode_skip`).
         """
         self._proposals.skips_after_restore = True
+
+    def skip_to(self, revision: int, on_reply: OnReply) -> None:
+        """Ask the leader to make the store jump to `revision`, unless it is there already. After an
+        error, the caller may ask again. All members must be able to read `encode_skip`."""
+        leader = self._leader()
+        if leader is None:
+            on_reply(RpcAnswer(error=NOT_LEADER, message="the store has no leader"))
+        else:
+            self._rpc.call(leader[1], SKIP, revision, on_reply, FORWARD_TIMEOUT_US)
 
     def submit(self, key: Key, write: bytes, on_answer: OnAnswer) -> None:
         """Send an encoded write to the leader. `on_answer` is called once, unless `forget` is

@@ -158,6 +158,7 @@ class BrokerStore:
         member.disk_refusal, replica.has_space = self._disk.refusal, self._disk.takes_command
         if self._properties.format_version >= directory_version(STORE_SKIPS):
             member.writes.skip_after_restore()  # The image may still be old when it leads.
+        member.may_skip = lambda: self._metadata.image.feature_level >= STORE_SKIPS
         replica.keep_free(self._disk.upkeep_floor)
         member.membership.address_of = self._address_of
         FollowedVoters(self._engine.reactor, self._rpc, replica, self._metadata, self._is_current)

@@ -192,8 +192,7 @@ class FindingKind(Enum):
     )
     COUNTS_RESTART = DELIVERY_COUNTS
     STORE_RESTORED = (
-        "the key-value store gets its keys and users of {time}, and its own revisions: lock tokens "
-        "are lower than before"
+        "the key-value store gets its keys and users of {time}, with new and higher revisions"
     )
 
 

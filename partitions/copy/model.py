@@ -285,6 +285,8 @@ class ClusterDescription(Struct, frozen=True, kw_only=True):
     """The messages in `omitted` about things that could not be read, for example for lack of
     permissions, and without which a copy counts as incomplete. The other messages in `omitted` are
     only notices."""
+    unauthorized: list[str] = []
+    """A message for each thing that a backup was asked for, and that its user may not see."""
     unseen: list[CopySubject] = []
     """The kinds of items, such as ACLs or quotas, that could not be read in full from the cluster.
     If this description lacks an item of such a kind, that does not mean that it was deleted."""
@@ -381,7 +383,7 @@ class CopyFaultKind(StrEnum):
     DELETED = "deleted"
     PURGED = "purged"
     """The source deleted records before they were copied, but all its groups had read them, so the
-    copy continues."""
+    copy continues. A recovery point has such a fault if retention may have been the cause."""
     PROMOTED = "promoted"
     """The topic is no longer mirrored because it was promoted (opened to producers). That is the
     normal end of a mirror, and is never reported as a fault."""

@@ -41,6 +41,11 @@ def retention_ms(settings: Mapping[str, str]) -> int:
     return rolling.log_config(config_of(settings)).retention_ms
 
 
+def retention_bytes(settings: Mapping[str, str]) -> int:
+    """Return the size beyond which a topic with these settings deletes records, or -1 for none."""
+    return rolling.log_config(config_of(settings)).retention_bytes
+
+
 def lifted_text(topic: str, key: str, value: str, effect: str) -> str:
     """Return the message for a lifted retention, with the command that sets it back."""
     back = hint("quorate topic alter", topic, options=f"--config {key}={value}")

@@ -27,28 +27,24 @@ def test_a_backup_needs_the_parent_of_its_folder(tmp_path):
     ("topics", "omitted", "code"),
     [
         (0, [HIDDEN_TOPICS], ExitCode.FAILED),
-        (1, [HIDDEN_TOPICS], ExitCode.OK),
+        (1, [HIDDEN_TOPICS], ExitCode.DIFFERS),
         (0, [], ExitCode.OK),
     ],
 )
-def test_a_backup_that_may_see_no_topic_fails(
+def test_a_backup_that_may_not_see_all_topics_fails(
     topics, omitted, code, quorate, monkeypatch, tmp_path
 ):
     async def create(backup):
-        made = {"time": "now", "topics": topics, "omitted": omitted}
-        return made | {
-            "faults": [],
-            "damage": [],
-            "differences": [],
-            "notices": [],
-            "held_back": [],
-        }
+        made = {"time": "now", "topics": topics, "omitted": omitted, "unauthorized": omitted}
+        empty = "faults", "damage", "differences", "notices", "held_back", "gaps"
+        return made | {key: [] for key in empty}
 
     monkeypatch.setattr("cli.copying.backups.create", create)
     result = quorate("backup", "create", str(tmp_path), "-b", "unused.invalid:1", "-o", "json")
     assert (result.code, HIDDEN_TOPICS in result.err) == (code, bool(omitted))
     if code:
-        assert json.loads(result.err.splitlines()[-1])["error_kind"] == "denied"
+        kind = json.loads(result.err.splitlines()[-1])["error_kind"]
+        assert kind == ("differs" if topics else "denied")
 
 
 @pytest.mark.parametrize(

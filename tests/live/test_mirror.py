@@ -67,7 +67,8 @@ def test_a_mirror_of_release_0_3_goes_on_and_a_group_continues_after_the_promoti
                 if end == 4:
                     assert quorate("produce", TOPIC, stdin=b"early\n").code == ExitCode.FAILED
                     assert quorate("mirror", "promote").code == ExitCode.USAGE
-                    assert "open" in quorate.succeeds("mirror", "promote", "--redeliver", *source)
+                    promote = "mirror", "promote", "--redeliver", "--topic", "*mirrored*"
+                    assert "open" in quorate.succeeds(*promote, *source)
                     assert mirror.wait(COMMAND_S) == ExitCode.OK
             finally:
                 mirror.kill()

@@ -17,7 +17,7 @@ from cli.input.addresses import AddressText
 from cli.input.values import Seconds
 from cli.shared_options import is_given, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, note
-from partitions.tools.errors import Denied, Failed, Invalid
+from partitions.tools.errors import Denied, Differs, Failed, Invalid
 
 if TYPE_CHECKING:
     from cli.copying.backups import Document
@@ -100,6 +100,9 @@ def create(
     At the end, the recovery point is compared with the cluster. Exits with 1 if it lacks something
     that you asked for, or if the backup was damaged, and names each problem. Everything else is
     still saved. If the schemas cannot be copied, it exits with 1 and makes no recovery point.
+
+    Exits with 7 if this user may not see all that you asked for, or if retention may have deleted
+    records since the last backup.
     """
     from cli.copying import backups, running
     from partitions.copy.cluster.describing import HIDDEN_TOPICS
@@ -147,6 +150,16 @@ def create(
         is_denied = [each["kind"] for each in made["faults"]].count("hidden") == problems
         kind = Denied if is_denied else Failed
         raise kind(f"the recovery point was made, with {problems} problem(s)")
+    if made["gaps"]:
+        raise Differs(
+            "the recovery point was made, but records since the last one are in no backup",
+            "back up more often, or raise the topics' retention",
+        )
+    if made["unauthorized"]:
+        raise Differs(
+            "the recovery point was made, but this user may not see all that was asked for",
+            "give it the permissions that are named above, or name the topics with --topic",
+        )
 
 
 def _tell(made: Document, told: list[str]) -> int:
@@ -158,8 +171,10 @@ def _tell(made: Document, told: list[str]) -> int:
     problems = [*[each for each in faults if each not in made["notices"]], *made["damage"]]
     named = {text.partition(": ")[0] for text in problems}
     problems += [each for each in made["differences"] if each.partition(": ")[0] not in named]
-    notices = [each for each in (*made["omitted"], *made["notices"]) if each not in problems]
-    for text in [*[each for each in notices if each not in told], *problems]:
+    said = dict.fromkeys([*made["omitted"], *made["notices"], *made["unauthorized"]])
+    notices = [each for each in said if each not in problems]
+    gaps = [each["message"] for each in made["gaps"]]
+    for text in [*[each for each in notices if each not in told], *gaps, *problems]:
         note(f"quorate: {text}")
     told[:] = notices
     return len(problems)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 from threading import Event
 from typing import TYPE_CHECKING
@@ -109,6 +110,13 @@ COLUMNS = {
     help="If the backup does not say which records a delay topic has delivered, let it deliver "
     "all of them again.",
 )
+@click.option(
+    "--bump-revision",
+    type=click.IntRange(min=1, max=10**12),
+    metavar="N",
+    help="Let the key-value store continue N revisions above the saved one, such as 1000000000. "
+    "Lua's clients need such short revisions, but fencing tokens can then repeat.",
+)
 @unprotected_option
 @click.option("--dry-run", is_flag=True, help="Only show the plan.")
 @passphrase_option
@@ -127,6 +135,7 @@ def restore(
     without_credentials: bool,
     skip_damaged: bool,
     redeliver: bool,
+    bump_revision: int | None,
     allow_unprotected: bool,
     dry_run: bool,
     passphrase: str | None,
@@ -165,6 +174,7 @@ def restore(
         redelivers=redeliver,
         allows_unprotected=allow_unprotected,
     )
+    store = replace(store, bump_revision=bump_revision)
     work = partial(backups.restore, location, target, choice=choice, options=options, store=store)
     cluster_options = same_cluster_options(click.get_current_context(), target.servers)
     work = partial(work, dry_run=dry_run, cluster_options=cluster_options)

@@ -12,7 +12,7 @@ from cli.commands.backup.options import location_options, passphrase_option, rat
 from cli.input.values import Duration
 from cli.shared_options import output_option
 from cli.terminal.output import emit_many_rows, emit_record, note
-from partitions.tools.errors import Failed, Invalid
+from partitions.tools.errors import Differs, Failed, Invalid
 
 if TYPE_CHECKING:
     from cli.copying.objects import BackupLocation
@@ -84,6 +84,9 @@ def verify(location: BackupLocation, passphrase: str | None, rate: int | None, o
     If you give a passphrase, it is checked too. Exits with 1 if an object is missing or damaged, if
     records between two recovery points were missed, or if the newest recovery point lacks something
     that the cluster had. Each problem is named.
+
+    Exits with 7 if retention may have deleted records just before the newest recovery point, or if
+    ACLs hid something from that backup.
     """
     from cli.copying import backups, running
     from partitions.copy.backup.encryption import WRONG_PASSPHRASE
@@ -92,9 +95,11 @@ def verify(location: BackupLocation, passphrase: str | None, rate: int | None, o
     found = running.run(partial(backups.verify, location, passphrase, rate))
     problems = [*[each["message"] for each in found["faults"]], *found["damage"]]
     problems += found["differences"]
+    lacking = [each for each in found["lacking"] if each not in problems]
     shown = {key: found[key] for key in ("points", "objects", "bytes")}
-    emit_record(output, found if output == "json" else shown | {"problems": len(problems)})
-    for text in (*found["notices"], *problems):
+    shown["problems"] = len(lacking) + len(problems)
+    emit_record(output, found if output == "json" else shown)
+    for text in (*found["notices"], *lacking, *problems):
         note(f"quorate: {text}")
     has_only_gaps = all(each["kind"] == CopyFaultKind.OVERTAKEN for each in found["faults"])
     if not has_only_gaps or {*found["damage"]} - {WRONG_PASSPHRASE}:
@@ -116,6 +121,11 @@ def verify(location: BackupLocation, passphrase: str | None, rate: int | None, o
         )
     if problems:
         raise Failed("nothing is damaged, but the credentials cannot be read with this passphrase")
+    if lacking:
+        raise Differs(
+            "nothing is damaged, but the backup lacks what is named above",
+            "remove the cause, and run `quorate backup create` again",
+        )
 
 
 @click.command(epilog="Example: quorate backup prune s3://backups/prod --older-than 30d --dry-run")
@@ -131,20 +141,26 @@ def verify(location: BackupLocation, passphrase: str | None, rate: int | None, o
     type=click.IntRange(min=1),
     help="Keep at least this many of the newest recovery points. [default: 1]",
 )
+@click.option(
+    "--drop-left-out",
+    is_flag=True,
+    help="Also remove the last copy of what later backups have left out.",
+)
 @click.option("--dry-run", is_flag=True, help="Only show what would be removed.")
 @output_option
 def prune(
     location: BackupLocation,
     older_than_ms: int | None,
     keep: int | None,
+    drop_left_out: bool,
     dry_run: bool,
     output: str,
 ) -> None:
     """Remove old recovery points, and the records that no other recovery point needs.
 
     A topic that was deleted from the cluster leaves the backup with the last recovery point that
-    has it. A topic that is absent from newer points only because `backup create --topic` left it
-    out keeps its last recovery point.
+    has it, and so does one that `backup create --exclude` names. Whatever else newer points leave
+    out keeps its last recovery point: topics, users, ACLs and the key-value store.
 
     Pruning is safe while `quorate backup create` runs. Exits with 1 if the object store refused to
     remove some objects.
@@ -154,7 +170,7 @@ def prune(
     if older_than_ms is None and keep is None:
         raise Invalid("give --older-than, --keep, or both")
     limits = partial(backups.prune, location, older_than_ms=older_than_ms, keep=keep or 1)
-    done = running.run(partial(limits, dry_run=dry_run))
+    done = running.run(partial(limits, drops_left_out=drop_left_out, dry_run=dry_run))
     for text in done["notices"]:
         note(f"quorate: {text}")
     verb = "would_remove" if dry_run else "removed"

@@ -189,7 +189,7 @@ def encode_entry(writes: Sequence[bytes], level: int = LEVEL_MIN) -> bytes:
 def encode_skip(revision: int, level: int) -> bytes:
     """Encode a log entry that discards all old versions of keys, and makes the store continue at
     the higher revision `revision`. This keeps revisions from being reused after a restore from
-    volume snapshots.
+    volume snapshots, or from a backup.
 
     Only the store that runs inside Kafka brokers has such entries, from the cluster's feature level
     10 on.

@@ -39,6 +39,10 @@ class StoreBackup(NamedTuple):
     snapshot."""
     is_protected: bool = False
     """The key-value store has authentication enabled."""
+    is_left_out: bool = False
+    """It was not asked whether the cluster has a key-value store."""
+    is_unauthorized: bool = False
+    """The user has asked for the store, but may not find out whether there is one."""
 
 
 ReadStore = Callable[[], Awaitable[StoreBackup]]

@@ -138,6 +138,8 @@ class RecoveryPoint(Struct, frozen=True, kw_only=True):
     files: dict[str, BackupFile] = {}
     """References to the stored objects with the SCRAM credentials (`users`) and the key-value
     store's snapshot (`store`), if the backup includes them."""
+    lacks_store: bool = False
+    """Whether the backup has left the key-value store out, or could not read it."""
     deleted: list[Deleted] = []
     faults: list[CopyFault] = []
     setbacks: list[Setback] = []

@@ -30,6 +30,7 @@ from partitions.copy.backup import history, layout
 from partitions.copy.backup.cycles import Outdated
 from partitions.copy.backup.decisions import DecisionLog, Decisions
 from partitions.copy.backup.holdings import MISSES_MAX, Holdings, extend_from_earlier, holdings_in
+from partitions.copy.backup.last_copies import last_copies
 from partitions.copy.backup.layout import RecoveryPoint
 from partitions.copy.backup.packed import PackedList, batched
 from partitions.copy.backup.repository import ObjectAccessDenied, Repository
@@ -74,19 +75,20 @@ async def prune(
     *,
     before_ms: int | None,
     keep: int = 1,
+    drops_left_out: bool = False,
     dry_run: bool = False,
     phase: Phase | None = None,
 ) -> Pruned:
     """Remove the recovery points and objects that are no longer wanted. Raises CopyError.
 
     The newest `keep` points stay, and so do those that a restore to any time from `before_ms` on
-    needs.
+    needs. Without `drops_left_out`, so does the last copy of whatever later points leave out.
     """
     phase = phase or Phase()
     for _ in range(ATTEMPTS - 1):
         with suppress(Outdated):
-            return await _Prune(repository, dry_run, phase).run(before_ms, keep)
-    return await _Prune(repository, dry_run, phase).run(before_ms, keep)
+            return await _Prune(repository, drops_left_out, dry_run, phase).run(before_ms, keep)
+    return await _Prune(repository, drops_left_out, dry_run, phase).run(before_ms, keep)
 
 
 class _Needs:
@@ -136,7 +138,10 @@ class _Prune:
     """One attempt to prune a backup. It raises Outdated if a concurrent prune removes more recovery
     points."""
 
-    def __init__(self, repository: Repository, dry_run: bool, phase: Phase) -> None:
+    def __init__(
+        self, repository: Repository, drops_left_out: bool, dry_run: bool, phase: Phase
+    ) -> None:
+        self._drops_left_out = drops_left_out
         self._repository = repository
         self._phase = phase
         self._dry_run = dry_run
@@ -235,7 +240,10 @@ class _Prune:
 
             early = takewhile(is_old, islice(points, first, None))
             index = min(index, first + history.index_at(_keys(early), start_ms))
-        index = await self._with_last_points(points, first, max(first, index))
+        index = max(first, index)
+        if not self._drops_left_out:
+            index = await self._with_last_points(points, first, index)
+            index = await self._with_last_copies(points, first, index)
         index = await self._with_complete_points(points, first, index)
         keys = self._repository.packed(str, islice(_keys(points), first, None))
         return points[first + await self._with_suppliers(keys, index - first)]
@@ -305,6 +313,24 @@ class _Prune:
         self._notices.append(
             f"the recovery points since {iso(layout.time_of(key))} stay, because --topic has left "
             f"{some_of(last_points)} out of later ones: back up with --exclude to give them up"
+        )
+        return sum(each < key for each in _keys(points))
+
+    async def _with_last_copies(
+        self, points: PackedList[ObjectInfo], first: int, index: int
+    ) -> int:
+        """Return `index`, or a lower one if the users, the ACLs or the key-value store would
+        otherwise lose their last copy, although the cluster may still have them."""
+        if index == first:
+            return index
+        newest_first = (points[at].key for at in range(len(points) - 1, first - 1, -1))
+        found = await last_copies(self._repository, newest_first)
+        if not (lost := {name: key for name, key in found.items() if key < points[index].key}):
+            return index
+        key = min(lost.values())
+        self._notices.append(
+            f"the recovery points since {iso(layout.time_of(key))} stay, because later ones lack "
+            f"{some_of(lost)}: back those up again, or give them up with --drop-left-out"
         )
         return sum(each < key for each in _keys(points))
 

@@ -3,8 +3,10 @@ each cycle."""
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Mapping
 from functools import partial
+from math import inf
 
 from msgspec.structs import replace
 
@@ -14,6 +16,7 @@ from partitions.copy.backup.cycles import BackupCycles, Outdated
 from partitions.copy.backup.decisions import DecisionLog
 from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.files import FileWriter, ReadStore, no_store
+from partitions.copy.backup.gaps import retention_gaps
 from partitions.copy.backup.layout import Audited, RecoveryPoint
 from partitions.copy.backup.points import first_ends_of, make_point, positions_of, with_first_ends
 from partitions.copy.backup.repository import Repository, cover
@@ -59,6 +62,12 @@ class BackupTarget:
         are continued."""
         self.store_failed = False
         """The last cycle could not read the key-value store."""
+        self.gaps: list[CopyFault] = []
+        """The gaps that retention may have left before this process's recovery points. The caller
+        removes those that it has reported."""
+        self._spans: Mapping[SourcePartition, OffsetSpan | None] = {}
+        self._bytes = Counter[SourcePartition]()
+        """What was stored of each partition since the last recovery point."""
         self._repository = repository
         self._files = FileWriter(repository, passphrase)
         self._store = store
@@ -104,6 +113,7 @@ class BackupTarget:
         spans = {
             partition: span for topic in description.topics for partition, span in topic.spans()
         }
+        self._spans = spans
         self._other_bases = await self._read_other_bases(description)
         bases = filter(None, [cycles.point, *self._other_bases.values()])
         offers = [positions, *map(positions_of, bases)]
@@ -260,6 +270,7 @@ class BackupTarget:
         async def put(partition: SourcePartition, chunk: CopyChunk) -> None:
             folder = layout.folder_of(partition, positions[partition].generation)
             await self._repository.put(layout.segment_key(folder, chunk), chunk.batches)
+            self._bytes[partition] += len(chunk.batches)
 
         refused = {
             partition: cause for partition, chunk in chunks.items() if (cause := _refusal(chunk))
@@ -286,7 +297,10 @@ class BackupTarget:
         if store.omitted:
             denied = [*description.denied, *[store.omitted] * store.has_failed]
             description = replace(
-                description, omitted=[*description.omitted, store.omitted], denied=denied
+                description,
+                omitted=[*description.omitted, store.omitted],
+                denied=denied,
+                unauthorized=[*description.unauthorized, *[store.omitted] * store.is_unauthorized],
             )
         is_kept = cycles.key >= cycles.decided.oldest_point
         before = cycles.point.files if cycles.point and is_kept else {}
@@ -296,8 +310,28 @@ class BackupTarget:
         base = cycles.key, cycles.point
         point = make_point(description, positions, faults, base, cycles.decided, self._other_bases)
         point = with_first_ends(point, self._first_ends)
-        await cycles.publish(replace(point, files=files, audited=self._audited))
+        now_ms = self._repository.network.wall_ms()
+        gaps = [*retention_gaps(cycles.point, point, now_ms, self._size_of)] if cycles.point else []
+        await cycles.publish(
+            replace(
+                point,
+                faults=[*point.faults, *gaps],
+                files=files,
+                lacks_store=store.is_left_out or store.has_failed,
+                audited=self._audited,
+            )
+        )
         self._published = cycles.number
+        self.gaps += gaps
+        self._bytes.clear()
+
+    def _size_of(self, partition: SourcePartition, copied: OffsetSpan) -> float:
+        """Return the bytes of a copy that has just skipped ahead. They are infinite if the copy
+        does not show how much the source has: it is unfinished, or was overtaken entirely."""
+        described = self._spans.get(partition)
+        if described is None or described.start == described.end:
+            return self._bytes[partition]
+        return self._bytes[partition] if copied.start < described.end <= copied.end else inf
 
 
 def _with_sane_time(position: CopyPosition, now_ms: int) -> CopyPosition:

@@ -30,6 +30,7 @@ from partitions.copy.pace import CopyPace
 from partitions.copy.phases import Phase
 
 BATCH: Final = 1000
+_GAPS: Final = (CopyFaultKind.OVERTAKEN, CopyFaultKind.PURGED)
 _Copy = tuple[SourcePartition, int]
 """Identifies one of a backup's copies of a partition, as (partition, generation). The generation is
 a number that rises whenever the partition is copied again from its start."""
@@ -50,6 +51,9 @@ class Verified(NamedTuple):
     point."""
     notices: list[str]
     compared: dict[str, dict[str, int]]
+    lacking: list[str]
+    """A message for each gap just before the newest point that is not among `faults`, and for each
+    thing that was asked for, but was hidden from that point's user."""
 
 
 async def verify(
@@ -97,7 +101,7 @@ async def verify(
         for (topic_partition, _), cause in lost
     ]
     found = Verified(
-        len(keys), reader.objects, reader.bytes, needs.missed + faults, damage, [], [], {}
+        len(keys), reader.objects, reader.bytes, needs.missed + faults, damage, [], [], {}, []
     )
     return found if needs.newest is None else _compared(found, needs.newest, lost)
 
@@ -121,9 +125,12 @@ def _compared(
     ]
     as_written = compare(description, description)
     behind = [str(fault) for fault in point.faults if not fault.is_copied_anew]
+    gaps = [f for f in point.faults if f.kind in _GAPS and f.is_copied_anew]
+    lacking = [*[str(f) for f in gaps if f not in found.faults], *description.unauthorized]
     return found._replace(
+        lacking=lacking,
         differences=list(dict.fromkeys([*behind, *as_written.differences])),
-        notices=as_written.notices,
+        notices=[text for text in as_written.notices if text not in lacking],
         compared=compare(description, replace(description, topics=readable)).counts(),
     )
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from partitions.client import Client, Network
 from partitions.copy.backup.cycles import Outdated
+from partitions.copy.backup.layout import RecoveryPoint
 from partitions.copy.backup.points import positions_of, skipped_topics, with_earlier_state
 from partitions.copy.backup.repository import ObjectAccessDenied
 from partitions.copy.backup.target import BackupTarget
@@ -37,6 +38,14 @@ it."""
 async def cluster_id_of(client: Client) -> str:
     """Return the cluster's id, or "unknown" if it reports none, as in `ClusterDescription`."""
     return (await client.metadata([])).cluster_id or "unknown"
+
+
+def _saved_names(point: RecoveryPoint | None) -> set[str]:
+    """Return the names of the topics whose last copy a prune keeps."""
+    if point is None:
+        return set()
+    kept = {each.name for each in point.deleted if each.is_kept}
+    return kept | {topic.name for topic in point.description.topics}
 
 
 class BackupWriter(Copier):
@@ -87,12 +96,14 @@ class BackupWriter(Copier):
 
     async def _cycle(self) -> CopyCycle:
         bytes_before, damage_before = self.progress.bytes, len(self.target.cycles.damage)
+        gaps_before = len(self.target.gaps)
         try:
             done = await self._published()
             if self.target.is_full and done.is_finished:
                 done = await self._handed_over(done)
         finally:
             self.progress.faults += len(self.target.cycles.damage) - damage_before
+            self.progress.faults += len(self.target.gaps) - gaps_before
         return done._replace(bytes=self.progress.bytes - bytes_before)
 
     async def _published(self) -> CopyCycle:
@@ -111,7 +122,9 @@ class BackupWriter(Copier):
     async def _describe(self) -> ClusterDescription:
         description, before = await super()._describe(), self.target.cycles.point
         self._skipped = {}
-        if not description.is_doubted or before is None:
+        if not description.is_doubted:
+            return await self._cluster.with_hidden(description, _saved_names(before))
+        if before is None:
             return description
         if self.target.is_full:
             raise CopyUnavailable(f"{DOUBT.text}, so --full has to wait; leave it out until then")

@@ -2,6 +2,7 @@
 
 source, target  read and write the records
 describing      reads everything else: topics, settings, groups, ACLs, quotas and users
+unauthorized    tells whether ACLs hide something that a command was asked for
 current_broker  chooses the broker that is read, and doubts one that may be out of date
 creating        creates the copies of topics, many in each request
 settings        decides which settings a target gets

@@ -74,10 +74,11 @@ HIDDEN_TOPICS: Final = (
 )
 """NO_ACLS, HIDDEN_GROUPS and HIDDEN_TOPICS warn that the user's permissions may keep parts of the
 source from being copied. They appear in `ClusterDescription.omitted`."""
+NO_SUPER_USER: Final = "only a super user can export them"
 BRIEF_RETRY_S: Final = 0.25
 """Once a coordinator has not answered within the timeout, requests about groups are only retried
 for this long. Otherwise each of them would hold back the records for a whole timeout."""
-_ANY_NAME: Final = "quorate-copy-any-name"
+ANY_NAME: Final = "quorate-copy-any-name"
 """No ACL is expected to name this topic or group, so a request for it shows what the user may do by
 default."""
 _TOPIC_RESOURCE: Final = 2
@@ -229,7 +230,7 @@ async def _with_hidden(
         found = replace(found, omitted=[HIDDEN_TOPICS, *found.omitted])
     if found.missing_groups is not None:  # The request below might wait for their coordinator.
         return found
-    if is_restricted and await _optional(progress.positions(client, _ANY_NAME), "", []) is None:
+    if is_restricted and await _optional(progress.positions(client, ANY_NAME), "", []) is None:
         denied = found.denied if sees_groups else [*found.denied, HIDDEN_GROUPS]
         found = replace(found, omitted=[*found.omitted, HIDDEN_GROUPS], denied=denied)
     return found
@@ -267,8 +268,12 @@ async def _hide_topics(
     Brokers silently omit hidden topics from listings, but refuse a request by name. So this
     requests the names and prefixes in the ACLs, and one name that has no ACL.
     """
-    names = {acl.resource_name for acl in given if acl.resource_type == _TOPIC_RESOURCE}
-    return bool(given and await hidden(client, {_ANY_NAME, *filter(wanted, names - {"*"})}))
+    return bool(given and await hidden(client, {ANY_NAME, *filter(wanted, topics_in(given))}))
+
+
+def topics_in(acls: Iterable[AclBinding]) -> set[str]:
+    """Return the names and prefixes of topics that these ACLs have."""
+    return {acl.resource_name for acl in acls if acl.resource_type == _TOPIC_RESOURCE} - {"*"}
 
 
 async def describe_topics(client: Client, wanted: Callable[[str], bool]) -> list[SourceTopic]:
@@ -780,6 +785,6 @@ async def _users(client: Client, omitted: list[str], are_wanted: bool) -> list[C
         if error.code not in (*_DENIED, *_ABSENT):
             raise
         is_denied = error.code in _DENIED
-        why = "only a super user can export them" if is_denied else _NO_EXPORT
+        why = NO_SUPER_USER if is_denied else _NO_EXPORT
     omitted.append(f"the credentials of {count} user(s) are left out: {why}")
     return None

@@ -39,6 +39,7 @@ from partitions.copy.cluster.describing import (
     with_entries,
 )
 from partitions.copy.cluster.registry_topic import RegistryFinder
+from partitions.copy.cluster.unauthorized import unauthorized
 from partitions.copy.comparison import is_purge, overtaken_text, purge_text
 from partitions.copy.continuity import diverged, have_same_end, truncated
 from partitions.copy.model import (
@@ -153,6 +154,27 @@ class ClusterSource:
         )
         self.held_back = {partition: found.ends[partition] for partition in found.held_back}
         return found.ends
+
+    async def with_hidden(
+        self, description: ClusterDescription, saved: set[str]
+    ) -> ClusterDescription:
+        """Return the last description, with what ACLs hide from a backup.
+
+        A `saved` topic that this user cannot see is not known to be deleted. So it counts as left
+        out, like one that no pattern matches.
+        """
+        wanted, client = self._wanted, self._client
+        absent = saved - {*[topic.name for topic in description.topics], *description.left_out}
+        if isinstance(wanted, TopicSelection):
+            absent = {name for name in absent if not wanted.excludes(name)}
+        unreadable = absent.intersection(description.unreadable)
+        unseen = [*await hidden(client, absent - unreadable), *sorted(unreadable)]
+        return replace(
+            description,
+            unauthorized=await unauthorized(client, description, wanted),
+            left_out=[*description.left_out, *[name for name in unseen if not wanted(name)]],
+            unnamed=[*description.unnamed, *unseen],
+        )
 
     async def with_latest_entries(self, description: ClusterDescription) -> ClusterDescription:
         """Return the last description, with the settings, ACLs, quotas and users read again. If the

@@ -19,7 +19,9 @@ from partitions.copy.cluster.describing import (
     group_positions,
     id_of,
 )
+from partitions.copy.cluster.unauthorized import unauthorized_topics
 from partitions.copy.continuity import diverged, have_same_end
+from partitions.copy.findings import some_of
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.last_copy import LastCopy, unread, without_silent_brokers
 from partitions.copy.mirror.opening import Opening, delay_topic_obstacles, split_delay_topics
@@ -68,6 +70,8 @@ class PromotionOutcome(NamedTuple):
     is_split: bool = False
     """A delay topic was selected without its target topic, or the reverse. Waiting does not cure
     that."""
+    left_behind: tuple[str, ...] = ()
+    """A message for each wanted thing that stays in the source. It keeps no topic closed."""
 
     @property
     def is_stopped(self) -> bool:
@@ -257,10 +261,17 @@ class Promotion:
             *_of_dead_letters(now, names, {*mirrored} - {*names}),
             *_of_delay_topics(now),
         ]
+        left_behind = await unauthorized_topics(source, now.description, self._wanted)
+        if now.unmirrored:
+            left_behind.append(
+                f"the mirror has left out {some_of(now.unmirrored)}: mirror and promote these "
+                "topics too, or leave them out here with --topic or --exclude"
+            )
         return PromotionOutcome(
             now.partitions,
             obstacles,
-            notices=tuple(dict.fromkeys(notices)),
+            notices=tuple(each for each in dict.fromkeys(notices) if each not in left_behind),
+            left_behind=tuple(left_behind),
             compared=now.comparison.counts(),
             is_split=bool(obstacles) and await self._is_split(now),
         )

@@ -88,6 +88,8 @@ class MirrorStatus(NamedTuple):
     promoted (opened to producers in the target). It is None if the source was not queried."""
     comparison: CopyComparison
     """The verdict on every topic, group, setting, ACL, quota and user of the source."""
+    unmirrored: tuple[str, ...] = ()
+    """The wanted topics of the source that the mirror was told to leave out."""
 
 
 async def status(
@@ -109,11 +111,13 @@ async def status(
     found = await offsets.list_offsets(target, dict.fromkeys(topic_partitions, offsets.LATEST))
     ends = {p: None if isinstance(at, ClientError) else at.offset for p, at in found.items()}
     there, findings, reported = None, list[ComparisonFinding](), set[str]()
+    unmirrored: tuple[str, ...] = ()
     reasons = {name: copy_state.stopped for name, copy_state in own.items()}
     if source is not None:
         audit = _Audit(source, target, wanted, mirrored)
         there, findings = await audit.run(phase)
         reasons |= audit.reasons
+        unmirrored = audit.unmirrored
         reported = {n for n in audit.overtaken if mirrored[n].stopped_by is CopyFaultKind.OVERTAKEN}
     elif unknown := [name for name in unreadable if wanted(name) and name not in INTERNAL_TOPICS]:
         text = "mirrored topics may be missing, because this user lacks DESCRIBE_CONFIGS on "
@@ -132,7 +136,7 @@ async def status(
     ]
     for text in await unmatched_patterns(target, source, wanted):
         findings.append(ComparisonFinding(None, CopyVerdict.DIFFERENT, text))
-    return MirrorStatus(partitions, there, CopyComparison(stopped + findings))
+    return MirrorStatus(partitions, there, CopyComparison(stopped + findings), unmirrored)
 
 
 async def unmatched_patterns(
@@ -163,6 +167,7 @@ class _Audit:
         """Maps a topic's name to the reason why its mirroring has stopped, or to None."""
         self.overtaken: set[str] = set()
         """The topics that have a finding about records which were lost before they were copied."""
+        self.unmirrored: tuple[str, ...] = ()
         self._source = source
         self._target = target
         self._wanted = wanted
@@ -183,7 +188,9 @@ class _Audit:
             return _with_topics(there, []), [doubt]
         phase.begin(f"comparing {len(there.topics):,} topics and {len(there.groups):,} groups")
         await self._journal.load(there.cluster_id)
+        moved = {topic.name for topic in there.topics if self._has_moved(topic)}
         there = self._as_asked_for(there)
+        self.unmirrored = tuple(n for n in there.left_out if self._wanted(n) and n not in moved)
         findings = [*_of_registry(there, here), *await self._of_unexported_users(there)]
         topics, copies = ({topic.name: topic for topic in each.topics} for each in (there, here))
         for name, copy_state in self._mirrored.items():
@@ -214,6 +221,11 @@ class _Audit:
         )
         findings += await self._compare(going, here, [topic.name for topic in presumed])
         return _with_topics(there, list(topics.values())), findings
+
+    def _has_moved(self, topic: SourceTopic) -> bool:
+        """Return whether the journal shows that a topic was promoted with all its records."""
+        is_promoted = topic.id in self._journal.section(PROMOTED)
+        return is_promoted and self._of_promoted(topic).verdict is CopyVerdict.EQUAL
 
     async def _promoted_among(
         self, topics: list[SourceTopic], copies: Mapping[str, SourceTopic]

@@ -45,3 +45,11 @@ async def test_what_is_missing_is_added_and_nothing_is_overwritten(tmp_path):
         async with connect(second, user="alice", password="secret") as alice:
             found = [each.value for each in await alice.range(prefix="key/")]
             assert (found.count(b"old"), found.count(b"new")) == (51, 1)
+
+
+async def test_a_store_that_cannot_skip_revisions_says_that_tokens_may_repeat(tmp_path):
+    address, differences = f"127.0.0.1:{free_ports.pick(1)[0]}", []
+    async with open_store(tmp_path, address) as store, connect(address) as client:
+        saved = snapshots.read(await copying.snapshot_of(store))
+        await copying.skip_revisions(client, saved, None, differences.append)
+        assert copying.is_empty(saved) and "tokens may be lower" in differences[0]

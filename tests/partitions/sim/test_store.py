@@ -112,6 +112,25 @@ def test_and_would_be_repeated_without_that_entry(monkeypatch) -> None:
         test_revisions_jump_once_after_a_restore_from_volume_snapshots()
 
 
+def test_revisions_jump_on_request_through_any_member() -> None:
+    cluster = SimCluster(1, settings=SETTINGS)
+    cluster.start()
+    cluster.run(write(cluster, 1, Put(b"a", b"1")))
+
+    async def skip(node: int, revision: int) -> None:
+        answers = []
+        member(cluster, node).writes.skip_to(revision, answers.append)
+        while not answers:
+            await cluster.sleep(1_000)
+        assert answers[0].error is None
+
+    for node in cluster.brokers:
+        assert cluster.run(value(cluster, node, b"a")) == b"1" and member(cluster, node).may_skip()
+        for revision in (node * GAP, 5):  # It never goes back.
+            cluster.run(skip(node, revision))
+        assert cluster.run(write(cluster, node, Put(b"b", b""))) == node * GAP + 1
+
+
 def test_writes_through_followers_do_not_wait_for_heartbeats() -> None:
     heartbeat_ms = 100
     cluster = SimCluster(1, settings=SETTINGS | {"raft.heartbeat.interval.ms": str(heartbeat_ms)})
