@@ -8,7 +8,7 @@ import os
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -52,6 +52,8 @@ from partitions.tools.target import Target
 from raftlog.system.memory import trim_heap
 
 Document = dict[str, Any]
+PATIENCE_S: Final = 5.0
+"""A cycle of `--follow` waits at most this long for open transactions."""
 
 
 def passphrase_of(text: str | None) -> Passphrase | None:
@@ -88,9 +90,11 @@ class Backup:
 
 
 class _Writer:
-    def __init__(self, backup: Backup, client: Client, patience_s: float | None = None) -> None:
-        """Without `patience_s`, what open transactions hold back is left to a later cycle."""
-        self._waits = patience_s is not None
+    def __init__(self, backup: Backup, client: Client, lag_s: float | None = None) -> None:
+        """A follower, which has a `lag_s`, only waits for short transactions. It leaves what the
+        others hold back to a later cycle."""
+        self._waits = lag_s is None
+        patience_s = backup.cluster.patience_s if lag_s is None else min(lag_s / 12, PATIENCE_S)
         self._selection = backup.selection
         has_secret = backup.passphrase is not None
         store = BrokersStore(
@@ -103,7 +107,11 @@ class _Writer:
             is_full=backup.is_full,
         )
         self._source = ClusterSource(
-            client, wanted=backup.selection, users=has_secret, patience_s=patience_s
+            client,
+            wanted=backup.selection,
+            users=has_secret,
+            patience_s=patience_s,
+            is_thorough=self._waits,
         )
         self.copier = BackupWriter(
             self._source,
@@ -165,7 +173,7 @@ def _contents(point: RecoveryPoint | None) -> Document:
 async def create(backup: Backup) -> Document:
     """Run one backup cycle, and return a summary of its recovery point."""
     with running.client_of(backup.cluster) as client:
-        writer = _Writer(backup, client, backup.cluster.patience_s)
+        writer = _Writer(backup, client)
         progress = running.tell_progress(writer.copier.sentence)
         done = await running.beside(writer.copier.cycle(), progress)
         return writer.document(done, writer.copier.progress.bytes)
@@ -186,7 +194,7 @@ async def follow(
     """
     with running.client_of(long_running(backup.cluster, may_end=True)) as client:
         await client.brokers()  # a wrong address or password is no outage to wait for
-        writer = _Writer(backup, client)
+        writer = _Writer(backup, client, lag_s)
         copier = writer.copier
 
         def on_cycle(done: CopyCycle | ClientError | CopyError) -> None:

@@ -98,6 +98,20 @@ async def await_final_records(
     )
 
 
+async def begin_with_final_records(
+    client: Client, ends: Mapping[TopicPartition, int], wanted: Mapping[TopicPartition, range]
+) -> set[TopicPartition]:
+    """Return the partitions in which the first fetch after `ends` shows a wanted final record.
+    Unlike `await_final_records`, this does not read all of a large open transaction."""
+    searches = {
+        partition: _Search(wanted[partition], ALL_TIMES, end)
+        for partition, end in ends.items()
+        if wanted.get(partition) and end < wanted[partition].stop
+    }
+    await _scan(client, searches, {p: x.position + 1 for p, x in searches.items()}, lambda: None)
+    return {partition for partition, each in searches.items() if each.is_held_back}
+
+
 @dataclass
 class _Search:
     """Looks for a wanted final record after the last stable offset `end` of one partition."""

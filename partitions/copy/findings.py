@@ -60,6 +60,11 @@ class FindingKind(Enum):
     )
     NEVER_READ = "{subject}-{partition} is empty: the backup has never read it"
     BEHIND = "the backup is behind in {reason}"
+    HELD_BACK = (
+        "{subject}-{partition} lacks committed records after offset {end}, which an open "
+        "transaction held back, so other transactions may be restored only in part; a recovery "
+        "point from after its end has them"
+    )
     GAP = "{subject}-{partition}: the backup does not have {offsets}"
     MAY_END_EARLY = "{subject}-{partition} may end too early: {damage}"
     NOT_CONTINUED = (

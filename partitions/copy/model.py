@@ -154,6 +154,9 @@ class SourceTopic(Struct, frozen=True, kw_only=True):
     leader did not respond."""
     watermarks: dict[int, int] = {}
     """The high watermarks of the partitions in which an open transaction holds back records."""
+    held_back: list[int] = []
+    """The partitions in which some of those records are known to be committed, or to be in no
+    transaction."""
     delay_states: list[DelayState | None] = field(name="rooms", default_factory=list)
     """For a delay topic, this says for each partition which records are already delivered or
     cancelled, or has None if that could not be read this time.

@@ -45,6 +45,8 @@ class Holding:
     """The high watermark in the holding's own recovery point, if a transaction was open there."""
     is_held_back: bool = False
     """Whether `end` is where an open transaction began."""
+    lacks_final_records: bool = False
+    """Whether that transaction is known to have held back records that were committed."""
     is_bounded: bool = False
     """Whether `source_end_max` is from a recovery point after the time, and so is final."""
     is_truncated: bool = False
@@ -67,6 +69,7 @@ class Holding:
         if other.copy and end >= self.end:
             self.fault = other.fault
             self.is_held_back = other.is_held_back
+            self.lacks_final_records = other.lacks_final_records
             if not self.copy:
                 self.skipped = range(self.start, min(other.start, self.source_end_min))
                 self.copy, self.start = other.copy, min(end, max(self.start, other.start))
@@ -123,6 +126,7 @@ def holdings_in(point: RecoveryPoint, index: int) -> Holdings:
             held.fault = own[0] if own else None
             held.watermark = topic.watermarks.get(at.partition, 0)
             held.is_held_back = not own and held.watermark > span.end
+            held.lacks_final_records = held.is_held_back and at.partition in topic.held_back
             held.is_truncated = (topic.name, at.partition) in truncated
             # A fault that begins earlier has the end of a first copy (`with_first_ends`).
             if not own or span.end <= own[0].start <= own[0].end:

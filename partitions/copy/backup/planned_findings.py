@@ -118,6 +118,8 @@ def _of_partition(
         yield differs(
             FindingKind.NOT_CONTINUED, *cures, why=held.obstacle, end=end, as_with=as_with
         )
+    elif held.lacks_final_records and (held.is_partial or not held.is_bounded):
+        yield differs(FindingKind.HELD_BACK, end=end)
     elif held.is_partial and held.is_held_back:
         yield notice(FindingKind.OPEN_TRANSACTION, held.topic, partition=at.partition, end=end)
     elif held.is_partial:

@@ -26,7 +26,7 @@ from partitions.client import (
     offsets,
 )
 from partitions.client.pipeline import IN_FLIGHT_MAX
-from partitions.client.read_ends import await_final_records
+from partitions.client.read_ends import await_final_records, begin_with_final_records
 from partitions.client.records import whole
 from partitions.copy.batches import fetched_chunk, last_batch_of
 from partitions.copy.cluster.current_broker import CurrentBroker
@@ -87,11 +87,14 @@ class ClusterSource:
         reads_back_cheaply: bool = False,
         phase: Phase | None = None,
         patience_s: float | None = None,
+        is_thorough: bool = True,
     ) -> None:
         """Copy the topics whose names `wanted` accepts. With `users`, SCRAM credentials are
         exported too. `reads_back_cheaply` means that the copy's last records can be read without
         loading whole segments, and so for many partitions at once. With `patience_s`, a description
-        waits so long for open transactions that hold back final records."""
+        waits so long for open transactions that hold back final records. Unless it `is_thorough`,
+        it only looks for those near the start of each transaction."""
+        self._is_thorough = is_thorough
         self.held_back: dict[TopicPartition, int] = {}
         """The ends of the partitions for which the last description has waited in vain."""
         self._patience_s = patience_s
@@ -131,6 +134,9 @@ class ClusterSource:
             phase=self.phase,
             settle=self._settle,
         )
+        if held_back := by_topic(self.held_back):
+            topics = [replace(t, held_back=sorted(held_back.get(t.name, ()))) for t in found.topics]
+            found = replace(found, topics=topics)
         missing = set(self._groups if found.is_doubted else found.missing_groups or ())
         self._groups = {name: group for name, group in self._groups.items() if name in missing}
         self._groups |= {group.name: group for group in found.groups if group.offsets}
@@ -145,10 +151,14 @@ class ClusterSource:
     async def _settle(self, watermarks: Ends, ends: Ends) -> Ends:
         if self._patience_s is None:
             return ends
+        wanted = {partition: range(high) for partition, high in watermarks.items()}
+        if not self._is_thorough:
+            chosen = await begin_with_final_records(self._client, ends, wanted)
+            wanted = {partition: wanted[partition] for partition in chosen}
         found = await await_final_records(
             self._client,
             ends,
-            {partition: range(high) for partition, high in watermarks.items()},
+            wanted,
             self._patience_s,
             on_step=partial(self.phase.begin, "waiting for open transactions"),
         )

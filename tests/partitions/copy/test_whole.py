@@ -6,14 +6,16 @@ import pytest
 
 from partitions import wire
 from partitions.client import CONTROLLER, TopicPartition, offsets, topics, users
-from partitions.copy.backup import gaps, last_copies, layout, pruning, verification
+from partitions.copy.backup import gaps, holdings, last_copies, layout, pruning, verification
 from partitions.copy.backup.files import StoreBackup
 from partitions.copy.cluster.describing import HIDDEN_TOPICS, NO_ACLS
 from partitions.copy.cluster.source import ClusterSource
+from partitions.copy.findings import FindingKind
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.model import TopicSelection
-from tests.partitions.copy.kit import SECOND_US, mutate, tell
+from tests.partitions.copy.kit import SECOND_US, mutate, tell, values
+from tests.partitions.copy.stories import transaction
 from tests.partitions.copy.test_hidden import ACLS, show
 
 OPEN_ACLS = ACLS | {"allow.everyone.if.no.acl.found": "true"}
@@ -205,6 +207,42 @@ def test_the_store_stays_unless_a_later_backup_has_looked_for_it(history, kept):
     tell(story)
 
 
+# --- restores
+
+
+async def behind_a_transaction(site, is_thorough, is_behind=True):
+    await site.topic("t")
+    await site.write("t", b"saved")
+    producer = site.source.transactional_producer("p")
+    await producer.start()
+    await transaction(site, producer, b"open", commits=None)
+    if is_behind:
+        other = site.source.transactional_producer("bank")
+        await other.start()
+        await site.transact(other, "t", b"committed")
+        await site.sleep(SECOND_US)
+    writer = site.process().backup()
+    writer._cluster._patience_s, writer._cluster._is_thorough = 1, is_thorough
+    time_ms = (await writer.cycle()).description.taken_ms
+    for name, when in ("newest", None), ("exact", time_ms), ("later", time_ms + 1):
+        done = await site.restore(topics={"t": name}, time_ms=when)
+        kinds = [each.kind for each in done.findings if each.is_difference]
+        assert kinds == [FindingKind.HELD_BACK] * is_behind, "half"
+        assert await values(site.new, name) == [b"saved"]
+    await producer.end(commits=False)
+    await site.sleep(SECOND_US)
+    await writer.cycle()
+    for name, when in ("whole", None), ("completed", time_ms + 1):
+        assert (await site.restore(topics={"t": name}, time_ms=when)).differences == []
+        assert await values(site.new, name) == [b"saved"] + [b"committed"] * is_behind
+
+
+@pytest.mark.parametrize("is_behind", [True, False])
+@pytest.mark.parametrize("is_thorough", [True, False])
+def test_a_restore_names_committed_records_that_a_transaction_held_back(is_thorough, is_behind):
+    tell(behind_a_transaction, is_thorough, is_behind)
+
+
 # --- promotions
 
 
@@ -259,11 +297,12 @@ def test_a_promotion_names_a_hidden_topic():
     [
         (gaps.retention_gaps, "if causes:", "if False:", (consumed_gap, {"retention.ms": "1"}, 1)),
         (gaps.retention_gaps, " <= reached", "", (consumed_gap, {}, 0)),
+        (holdings.holdings_in, "in topic.held_back", "in ()", (behind_a_transaction, True)),
         (last_copies.last_copies, "found[name] = key", "pass", (users_left_out,)),
         (ClusterSource.with_hidden, ".unnamed, *unseen", ".unnamed", (unnamed_and_hidden,)),
     ],
 )
 def test_mutant_is_caught(function, right, wrong, story, monkeypatch):
     mutate(monkeypatch, function, right, wrong)
-    with pytest.raises(AssertionError, match=r"^(gap|pruned)"):
+    with pytest.raises(AssertionError, match=r"^(gap|half|pruned)"):
         tell(*story, settings=OPEN_ACLS)

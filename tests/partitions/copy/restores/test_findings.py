@@ -97,6 +97,7 @@ NOT_COMPARED = {
         "setbacks": "they are losses before the newest point, which `Accidents` reports",
         "version": BOOKKEEPING,
         "audited": BOOKKEEPING,
+        "lacks_store": BOOKKEEPING,
     },
     ClusterDescription: {
         "cluster_id": "a backup refuses a second cluster",
@@ -110,10 +111,12 @@ NOT_COMPARED = {
         "missing_groups": "a message about them is a part of `denied`",
         "is_doubted": "a message about it is a part of `denied`",
         "has_authorizer": "a restore checks the target against both points",
+        "unauthorized": "it repeats a part of `omitted`",
         "unseen": "it says what cannot be compared",
     },
     SourceTopic: {
         "watermarks": "they advance with the records",
+        "held_back": "they advance with the records; the plan names what they leave missing",
         "delay_states": "they advance; a restore between two points warns of repeated deliveries",
         "is_bound": "the earlier one is restored; the deletion of the target is reported",
     },
