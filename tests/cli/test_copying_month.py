@@ -20,7 +20,7 @@ from partitions.records import Record
 from partitions.testing.reading import bounds, latest, visible
 from partitions.testing.transactions import SimCommitter
 from tests.cli.conftest import send_commands_to
-from tests.partitions.copy.kit import COMPACTED, Site, committed, pause
+from tests.partitions.copy.kit import BY_TIMESTAMPS, COMPACTED, Site, committed, pause
 from tests.soak import first
 
 DAY_MS = 5000
@@ -42,6 +42,7 @@ PARTITIONS_OF_COORDINATORS = {
     f"{name}.num.partitions": "1"
     for name in ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic")
 }
+BROKERS = PARTITIONS_OF_COORDINATORS | BY_TIMESTAMPS
 
 
 def lifted(said):
@@ -51,8 +52,8 @@ def lifted(said):
 class Month:
     def __init__(self, seed, quorate, monkeypatch):
         self.random, self.quorate, self.failures, self.said = Random(seed), quorate, [], ""
-        self.site = site = Site(seed, nodes=3, settings=PARTITIONS_OF_COORDINATORS)
-        self.spare = site.source.neighbour([21, 22, 23], PARTITIONS_OF_COORDINATORS)
+        self.site = site = Site(seed, nodes=3, settings=BROKERS)
+        self.spare = site.source.neighbour([21, 22, 23], BROKERS)
         self.streams = site.source.transactional_producer("streams")
         process = site.process()
         self.mirror = Mirror(process.client(site.source), process.client(site.target))
