@@ -136,7 +136,7 @@ async def brief_leader(context: SimulatedContext) -> None:
     brokers[followed()[0]].kill()
     await context.pause(0.05)
     brokers[lacking].start()
-    for _ in range(20):
+    for _ in range(200):  # A broker that starts while another is down waits before its first vote.
         await context.pause(0.01)
         if not followed() and (process := brokers[lacking].process):
             partition.replicas[lacking].group_handle.campaign(process.now_us())
