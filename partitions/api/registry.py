@@ -135,12 +135,15 @@ def _api(
     key: ApiKey,
     first: int,
     last: int,
-    handle: Callable[[S, RequestContext, Q], Answer[R]],
+    handle: Callable[[S, RequestContext, Q], Answer[R] | Answer[R | None]],
     refuse: Callable[[RequestContext, Q, KafkaError], R] = _refuse,
     advertised_first: int | None = None,
     overlaps: bool = False,
 ) -> ServedApi[S]:
-    """Build a `ServedApi`, letting mypy check that `handle` and `refuse` agree in their types."""
+    """Build a `ServedApi`, letting mypy check that `handle` and `refuse` agree in their types.
+
+    A pending Produce with acks=0 ends without a response.
+    """
     return ServedApi(key, first, last, handle, refuse, advertised_first, overlaps)
 
 
