@@ -179,7 +179,8 @@ class BrokersStore:
             return []
         return [
             f"the source's key-value store has {count:,} key(s), which are not mirrored: copy them "
-            "with `quorate backup create --exclude '*'` and `backup restore`, or give --no-store"
+            "with `quorate backup create URL --exclude '*' -b SOURCE` and `quorate backup restore "
+            "URL`, or give --no-store"
         ]
 
     async def is_needed_for(self, data: bytes) -> bool:

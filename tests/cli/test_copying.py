@@ -6,14 +6,17 @@ import json
 from unittest.mock import AsyncMock
 
 import pytest
+import trio
 
 from cli.copying.objects import BACKUP_INPUTS, BackupLocation, open_objects
+from cli.copying.store import BrokersStore, StoreAccess
 from cli.exits import ExitCode
 from partitions.client import ClientError, FailureStage
 from partitions.copy.cluster.describing import HIDDEN_TOPICS
 from partitions.object_stores import cloud, cloud_errors
 from partitions.tools.errors import Invalid, PreconditionFailed
-from tests.partitions.copy.kit import Site
+from tests.partitions.copy.kit import SECOND_US, Site
+from tests.partitions.copy.stories import transaction
 from tests.partitions.tools.admin.test_security import server
 
 
@@ -95,6 +98,35 @@ def test_a_topic_that_was_left_out_is_not_listed_as_deleted(quorate, tmp_path):
     save(site, tmp_path)
     lines = quorate("backup", "list", str(tmp_path), "--topics").out.splitlines()[1:]
     assert [line.split()[4:-1] for line in lines] == [["yes"], ["no"], ["left", "out"]]
+
+
+def test_a_point_that_a_transaction_has_cut_short_is_not_listed_as_ok(quorate, tmp_path):
+    async def story(site):
+        await site.topic("t")
+        producer = site.source.transactional_producer("p")
+        await producer.start()
+        await transaction(site, producer, b"open", commits=None)
+        for _ in range(2):
+            writer = site.process().backup()
+            writer._cluster._patience_s = 1
+            await writer.cycle()
+            await site.write("t", b"acknowledged")
+            await site.sleep(SECOND_US)
+
+    site = Site()
+    site.run(story(site))
+    save(site, tmp_path)
+    listed = quorate("backup", "list", str(tmp_path))
+    assert [line.split()[-1] for line in listed.out.splitlines()[1:]] == ["ok", "faults"]
+    assert "t-0: an open transaction" in listed.err
+
+
+def test_a_promotion_says_how_to_copy_the_keys_from_the_source(monkeypatch):
+    monkeypatch.setattr(BrokersStore, "_using", AsyncMock(side_effect=[0, 2]))
+    store = BrokersStore(None, StoreAccess())
+    assert trio.run(store.left_behind) == []
+    [text] = trio.run(store.left_behind)
+    assert "2 key(s)" in text and "backup create URL --exclude '*' -b SOURCE" in text
 
 
 def test_a_partly_copied_topic_is_listed_with_what_it_lacks(quorate, tmp_path):
