@@ -5,8 +5,10 @@ Each rule guesses: a tunnel, a move or a cluster that will grow looks the same. 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Sequence
 from itertools import combinations
+from typing import cast
 
 from metadata.settings.addresses import Endpoint, VoterAddress
 from metadata.settings.loading import BrokerSettings
@@ -19,6 +21,8 @@ returns none if they are unknown."""
 
 VOTERS = "controller.quorum.voters"
 FACTOR = "default.replication.factor"
+_COMMA = re.compile(r",\s*User:", re.IGNORECASE)
+"""A comma between principals, unlike those in the subject of a certificate."""
 
 
 def likely_mistakes(
@@ -46,6 +50,7 @@ def likely_mistakes(
     return [
         *of_peers,
         *_guessable_secret(settings),
+        *_unmatched_super_users(settings),
         *_shared_entries(voters),
         *_clients_on_loopback(settings, others, hosts),
         *(() if has_met_peers else _replication(settings, node, voters)),
@@ -137,6 +142,16 @@ def _of_other_voter(setting: str, endpoint: Endpoint, other: int, node: int) -> 
         f"{setting} is {endpoint.address}, the address of voter {other} in {VOTERS}, but node.id "
         f"is {node}. If these settings were copied from another broker, change node.id or {setting}"
     )
+
+
+def _unmatched_super_users(settings: BrokerSettings) -> Iterator[str]:
+    for principal in cast("tuple[str, ...]", settings.values["super.users"]):
+        kind, _, name = principal.partition(":")
+        if kind != "User" or name in ("", "*") or name != name.strip() or _COMMA.search(name):
+            yield (
+                f"super.users: {principal!r} probably matches nobody. Write each user exactly as "
+                "User:NAME, with semicolons between them. Groups and wildcards do not count here"
+            )
 
 
 def _guessable_secret(settings: BrokerSettings) -> Iterator[str]:

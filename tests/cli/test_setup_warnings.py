@@ -89,8 +89,14 @@ MISTAKES = [
     ({"listeners": None}, "advertises the loopback address 127.0.0.1:9092"),
     ({"listeners": None, "advertised.listeners": "PLAINTEXT://a:9092"}, "listeners is not set"),
     ({VOTERS: voters("broker1.example:9192")}, "the only voter"),
+    ({"super.users": "User:ann;user:admin"}, "'user:admin' probably matches nobody"),
+    *(
+        ({"super.users": each}, f"{each!r} probably matches nobody")
+        for each in ("User: admin", "User:", "User:*", "Group:admins", "User:ann, User:bob")
+    ),
 ]
 LEGITIMATE = {
+    "super users": {"super.users": "User:admin; User:CN=ann lee,O=Example"},
     "all interfaces, or NAT": {**ANY_PEER, "peer.advertised.listener": "broker1.example:9192"},
     "another port inside": {
         "peer.listener": "10.0.0.1:7000",
