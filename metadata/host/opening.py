@@ -285,12 +285,13 @@ async def open_store(
     protection.accept_also(alternate_secret, alternate_peer_secret)
     protection.make_optional(secret_optional, peer_secret_optional)
     protection.unsafe_open = arguments.flag("unsafe_open", unsafe_open)
-    if not (secret or tls or unsafe_open or is_loopback(where[0])):
+    has_secrets = protection.secret.strip() and protection.peer_secret.strip()
+    if not (has_secrets or tls or unsafe_open or is_loopback(where[0])):
         raise Misconfigured(
             f"whoever reaches {join(*where)} could read and change all keys. Give members and "
             "clients TLS, or a secret (secret=, QUORATE_META_SECRET), with secret_optional=True "
             "(--secret-optional) while some still run without it. unsafe_open=True (--unsafe-open) "
-            "leaves the port open"
+            "leaves the port open. A secret or peer secret of only white space does not count"
         )
     if objects is not None and secret and tls is None:
         await protection.derive_certificate()

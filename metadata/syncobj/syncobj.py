@@ -198,11 +198,13 @@ class SyncObj(metaclass=_StartAfterInit):
         )  # PySyncObj's class is accepted too
         conf.validate()
         listens_at = conf.bindAddress or me
-        if not (conf.password or conf.unsafeOpen or is_loopback(split(listens_at)[0])):
+        has_password = conf.password and conf.password.strip()
+        if not (has_password or conf.unsafeOpen or is_loopback(split(listens_at)[0])):
             raise Misconfigured(
                 f"whoever reaches {listens_at} could read and change the replicated objects. Give "
                 "all members SyncObjConf(password=...), with passwordOptional=True while some "
-                "still run without it. unsafeOpen=True leaves the port open"
+                "still run without it. unsafeOpen=True leaves the port open. A password of only "
+                "white space does not count"
             )
         objects = ObjectTable()
         location = MemberLocation(

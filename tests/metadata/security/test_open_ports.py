@@ -24,7 +24,16 @@ def address(monkeypatch):
     return f"127.0.0.1:{free_ports.pick(1)[0]}"
 
 
-@pytest.mark.parametrize("options", [{}, {"peer_secret": "members"}, {"secret_optional": True}])
+@pytest.mark.parametrize(
+    "options",
+    [
+        {},
+        {"peer_secret": "members"},
+        {"secret_optional": True},
+        {"secret": " "},
+        {"secret": "clients", "peer_secret": "\t\n"},
+    ],
+)
 async def test_a_member_does_not_serve_everybody(tmp_path, address, options):
     with pytest.raises(metadata.Misconfigured, match="could read and change all keys"):
         async with metadata.open(tmp_path, address, **options):
@@ -44,15 +53,17 @@ async def test_the_port_for_etcd_does_not_serve_everybody(tmp_path, monkeypatch)
             await member.serve_etcd(0)
 
 
-def test_a_syncobj_does_not_serve_everybody(tmp_path, address):
+@pytest.mark.parametrize("password", [None, " "])
+def test_a_syncobj_does_not_serve_everybody(tmp_path, address, password):
     with pytest.raises(metadata.Misconfigured, match="password"):
-        SyncObj(address, [], SyncObjConf(directory=str(tmp_path)))
+        SyncObj(address, [], SyncObjConf(directory=str(tmp_path), password=password))
 
 
-async def test_a_raft_host_does_not_serve_everybody(tmp_path, address):
+@pytest.mark.parametrize("secret", ["", " "])
+async def test_a_raft_host_does_not_serve_everybody(tmp_path, address, secret):
     format_quorum(tmp_path / "all", "test", {1: ("127.0.0.1", int(address.partition(":")[2]))})
     with pytest.raises(metadata.Misconfigured, match="could act as a node"):
-        await RaftHost(tmp_path / "all" / "1").run()
+        await RaftHost(tmp_path / "all" / "1", secret=secret).run()
 
 
 def test_an_optional_secret_of_clients_does_not_open_the_members_one():
@@ -61,3 +72,8 @@ def test_an_optional_secret_of_clients_does_not_open_the_members_one():
     assert protection.keeps_clients_out
     protection.make_optional(secret=False, peer_secret=True)
     assert not protection.keeps_clients_out
+
+
+def test_white_space_around_a_secret_is_part_of_it():
+    protection = Protection.of_member(" clients ", "members\n", None)
+    assert (protection.secret, protection.peer_secret) == (" clients ", "members\n")
