@@ -237,7 +237,11 @@ def test_a_secret_keeps_others_out(
         assert quorate("meta", "put", "a", "b", "-a", address).code == ExitCode.OK
         monkeypatch.delenv("QUORATE_META_SECRET")
         result = quorate("meta", "get", "a", "-a", address)
-        assert (result.code, "secret" in result.err) == (ExitCode.UNREACHABLE, True)
+        assert (result.code, "set QUORATE_META_SECRET" in result.err) == (
+            ExitCode.UNREACHABLE,
+            True,
+        )
+        assert "--address" not in result.err
 
 
 def test_a_member_joins_and_is_removed(quorate: Runner, tmp_path: Path) -> None:

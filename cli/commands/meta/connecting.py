@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, TypeVar
 from cli.logs import configure
 from cli.shared_options import StoreTarget
 from cli.terminal.output import note
+from cli.variables import SECRET_VARIABLE
 from partitions.tools.errors import (
     AlreadyExists,
     AuthenticationFailed,
@@ -78,7 +79,12 @@ async def _connected(members: StoreTarget, work: Callable[[Store], Awaitable[T]]
             await store.status()
             store.on_unreachable = lambda: note(f"quorate: {store.problem}; waiting for a member")
             return await work(store)
-        problem = store.problem
+        problem, is_secret_wrong = store.problem, store.is_secret_wrong
+    if is_secret_wrong:
+        raise Unreachable(
+            f"the secrets differ: {problem}; set {SECRET_VARIABLE} to the store's secret, or unset "
+            "it if the store has none"
+        )
     raise Unreachable(f"no store responds: {problem}; is it running, and is --address right?")
 
 
