@@ -341,7 +341,7 @@ class ConfigDef:
     """True if the setting makes a cluster contact other systems, move or delete something, or
     refuse the copied topics. Restores and mirrors only copy such a setting on request."""
     permissions: tuple[SettingPermission, ...] = ()
-    """What a client needs besides the permission to create or change the topic or group, because
+    """What a client needs besides the permission to change the topic, group or brokers, because
     the setting makes brokers read or write other data on its behalf."""
     read_only: bool = False
     """True if quorate itself sets this on a topic.

@@ -1,4 +1,4 @@
-"""Decides who may give a setting to a topic or a group.
+"""Decides who may give a setting to a topic, a group or brokers.
 
 Some settings make the brokers read or write other data on the client's behalf. Their definitions
 say what that needs (`ConfigDef.permissions`). Every path that takes such settings from a client
@@ -12,10 +12,11 @@ from collections.abc import Iterable, Mapping
 from metadata.cluster.acls import AclOperation
 from metadata.cluster.decisions.delays import target_of
 from metadata.cluster.image import MetadataImage
+from metadata.cluster.live_settings import ALL_BROKERS
 from metadata.cluster.records import ConfigResource, ConfigResourceType
-from metadata.settings.definition import PermissionOn, SettingPermission
+from metadata.settings.definition import ConfigDef, PermissionOn, SettingPermission
 from metadata.settings.delays import DELAY_TARGET
-from metadata.settings.table import TOPIC_CONFIGS, every_group_config
+from metadata.settings.table import BROKER_CONFIGS, TOPIC_CONFIGS, every_group_config
 from partitions.api.framework.authorization import REFUSALS
 from partitions.api.framework.context import RequestContext
 from partitions.api.framework.delay_permissions import require_write_on_targets
@@ -34,13 +35,14 @@ def require_setting_permissions(
     *,
     is_new: bool,
 ) -> None:
-    """Raise KafkaError unless the client may give these settings to the topic or group `owner`.
+    """Raise KafkaError unless the client may give these settings to `owner`: a topic, a group, or
+    the cluster for settings of brokers.
 
     A value that is stored already needs nothing, because tools send all settings again to change
     one. With `is_new`, nothing counts as stored: a topic of that name may be gone by the time that
     the controller decides.
     """
-    definitions = TOPIC_CONFIGS if owner.kind is ResourceKind.TOPIC else every_group_config()
+    definitions = _definitions(owner)
     stored = {} if is_new else _stored(services.image(), owner)
     for name, text in given:
         value = (text or "").strip()
@@ -51,8 +53,16 @@ def require_setting_permissions(
                     require_write_on_targets(services, context, value)
 
 
+def _definitions(owner: Resource) -> Mapping[str, ConfigDef]:
+    if owner == CLUSTER:
+        return BROKER_CONFIGS
+    return TOPIC_CONFIGS if owner.kind is ResourceKind.TOPIC else every_group_config()
+
+
 def _stored(image: MetadataImage, owner: Resource) -> Mapping[str, str]:
     """Return the settings that change nothing if they are sent again."""
+    if owner == CLUSTER:
+        return image.config(ALL_BROKERS)  # A single broker has no setting with permissions.
     if owner.kind is not ResourceKind.TOPIC:
         return image.config(ConfigResource(ConfigResourceType.GROUP, owner.name))
     stored = dict(image.topic_config(owner.name))

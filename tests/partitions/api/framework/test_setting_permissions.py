@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from metadata.cluster.records import ConfigResource, ConfigResourceType
-from metadata.settings.table import every_group_config, every_topic_config
+from metadata.settings.table import BROKER_CONFIGS, every_group_config, every_topic_config
 from partitions import wire
 from partitions.errors import ErrorCode
 from partitions.security import Operation
@@ -17,6 +17,8 @@ from tests.partitions.api.groupkit import coordinating
 from tests.partitions.api.streams_groups.kit import M, heartbeat, topology
 
 TOPIC, GROUP = ConfigResourceType.TOPIC, ConfigResourceType.GROUP
+BROKER = ConfigResourceType.BROKER
+OBJECT_STORE = ("remote.log.storage.url", "remote.log.storage.moved.from")
 RESTORE = {"remote.log.restore.from": "cluster/" + "0" * 32}
 DELAY = {"delay.target.topic": " other "}
 DEAD_LETTERS = {"errors.deadletterqueue.topic.name": "other"}
@@ -36,8 +38,12 @@ def broker(*denied) -> FakeServices:
     return services
 
 
+def name_of(kind):
+    return "" if kind is BROKER else "own"
+
+
 def store(services, kind, settings):
-    configs = {**services.image().configs, ConfigResource(kind, "own"): settings}
+    configs = {**services.image().configs, ConfigResource(kind, name_of(kind)): settings}
     services.replace_image(replace(services.image(), configs=configs))
 
 
@@ -69,7 +75,9 @@ def alter_some(services, kind, settings, operation=0):
         schema.AlterableConfig(name=k, config_operation=operation, value=v)
         for k, v in settings.items()
     ]
-    resource = schema.AlterConfigsResource(resource_type=kind, resource_name="own", configs=configs)
+    resource = schema.AlterConfigsResource(
+        resource_type=kind, resource_name=name_of(kind), configs=configs
+    )
     request = schema.IncrementalAlterConfigsRequest(resources=[resource], validate_only=False)
     return refusal(services, 44, 1, request, "responses")
 
@@ -77,7 +85,9 @@ def alter_some(services, kind, settings, operation=0):
 def alter_all(services, kind, settings):
     schema = wire.alter_configs
     configs = [schema.AlterableConfig(name=k, value=v) for k, v in settings.items()]
-    resource = schema.AlterConfigsResource(resource_type=kind, resource_name="own", configs=configs)
+    resource = schema.AlterConfigsResource(
+        resource_type=kind, resource_name=name_of(kind), configs=configs
+    )
     request = schema.AlterConfigsRequest(resources=[resource], validate_only=False)
     return refusal(services, 33, 2, request, "responses")
 
@@ -98,6 +108,23 @@ def test_each_setting_with_permissions_is_tried_here():
         *DELAY,
         *DEAD_LETTERS,
     }
+    assert {name for name, each in BROKER_CONFIGS.items() if each.permissions} == {*OBJECT_STORE}
+
+
+@pytest.mark.parametrize("alter", [alter_some, alter_all])
+@pytest.mark.parametrize("name", OBJECT_STORE)
+def test_only_an_administrator_chooses_the_object_store(alter, name):
+    message = f"{name} needs ALTER on the cluster"
+    assert alter(broker(), BROKER, {name: "s3://new"}) == ""
+    assert alter(broker(ALTER), BROKER, {name: "s3://new"}) == message
+    store(services := broker(ALTER), BROKER, {name: "s3://old"})
+    assert alter(services, BROKER, {name: "s3://new"}) == message
+    assert alter(services, BROKER, {name: "s3://old", "log.retention.ms": "1000"}) == ""
+
+
+def test_the_server_of_the_object_store_is_only_set_in_files():
+    for name in ("endpoint", "region", "access.key", "secret.key", "truststore.location"):
+        assert not BROKER_CONFIGS[f"remote.log.storage.{name}"].dynamic
 
 
 @pytest.mark.parametrize(("settings", "denied", "message"), OF_TOPICS)
