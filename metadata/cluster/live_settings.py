@@ -23,7 +23,16 @@ class LiveSettings:
     Cache values that are needed often, and read them again when `touched` returns True.
     """
 
-    __slots__ = ("_image", "_in_force", "_made_of", "_own", "_static", "named_retention")
+    __slots__ = (
+        "_image",
+        "_in_force",
+        "_layers",
+        "_layers_of",
+        "_made_of",
+        "_own",
+        "_static",
+        "named_retention",
+    )
 
     def __init__(
         self, static: Mapping[str, str], node: int, image: Callable[[], MetadataImage]
@@ -36,12 +45,16 @@ class LiveSettings:
         self.named_retention = retention.named_in(static)
         self._in_force = static
         self._made_of: tuple[int, Mapping[str, str]] | None = None
+        self._layers = BrokerLayers({}, {}, static)
+        self._layers_of: MetadataImage | None = None
 
     def layers(self) -> BrokerLayers:
         """Return the broker's settings as text: its own dynamic ones, the cluster's, and its static
         ones."""
-        image = self._image()
-        return BrokerLayers(image.config(self._own), image.config(ALL_BROKERS), self._file(image))
+        if (image := self._image()) is not self._layers_of:
+            own, shared = image.config(self._own), image.config(ALL_BROKERS)
+            self._layers, self._layers_of = BrokerLayers(own, shared, self._file(image)), image
+        return self._layers
 
     def _file(self, image: MetadataImage) -> Mapping[str, str]:
         """Return the static settings, with the retention that the cluster allows."""
