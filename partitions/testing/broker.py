@@ -287,6 +287,7 @@ class SimBroker:
                 reactor, self.bucket or world.bucket, self._in_job
             ),
             fail=self._failed,
+            refuse_settings=self._failed,
             file_limits=self._limit_descriptors(settings, len(properties.voters)),
         )
         broker = self.broker = Broker(settings, properties, host)

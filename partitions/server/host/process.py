@@ -87,6 +87,8 @@ READY_LOG_S = 5.0
 READY_LOG_MAX_S = 60.0
 """While the broker waits for the quorum, it logs why, at intervals that grow up to this one."""
 EXIT_BROKEN = 70
+EXIT_WRONG_SETTINGS = 2
+"""As for settings that are refused at the start. Supervisors do not restart after it."""
 YOUNG_OBJECTS = 20_000
 """Python's garbage collector runs after this many new objects."""
 HEAP_BLOCK_BYTES = 6 * 1024 * 1024
@@ -277,6 +279,7 @@ class _Process:
             compactor=compactor,
             open_object_store=stores.open,
             fail=self.die,
+            refuse_settings=partial(self.die, code=EXIT_WRONG_SETTINGS),
             file_limits=self._files,
             capacity=Capacity(self._memory.replicas, self._memory.name),
             budget_bytes=self._memory.budget_bytes,
@@ -351,7 +354,7 @@ class _Process:
         node, directory = self._properties.node_id, str(self._fs.root)
         log.info("broker started", node=node, directory=directory, **ports)
 
-    def die(self, reason: str, cause: Exception | None = None) -> NoReturn:
+    def die(self, reason: str, cause: Exception | None = None, code: int = EXIT_BROKEN) -> NoReturn:
         """Log why the broker cannot continue safely, and exit the process at once without cleaning
         up."""
         try:
@@ -360,7 +363,7 @@ class _Process:
             )
             log_writer.flush()
         finally:
-            os._exit(EXIT_BROKEN)
+            os._exit(code)
 
 
 def _say_recovered(properties: Properties) -> None:
