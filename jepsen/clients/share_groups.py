@@ -53,9 +53,8 @@ REFUSALS: Final = frozenset(
 
 
 NO_BACKOFF = {"share.redelivery.backoff.ms": "0"}
-"""Otherwise a record's ten deliveries would outlast the test."""
-_LACKS_BACKOFF = ErrorCode.INVALID_CONFIG, ErrorCode.UNSUPPORTED_VERSION
-"""Apache Kafka has no such setting, and neither has a cluster at a low feature level."""
+"""The checker demands that a released record is available at once. With a backoff, a record's ten
+deliveries would also outlast the test. Apache Kafka has neither a backoff nor this setting."""
 
 
 class PhantomRecords(AssertionError):
@@ -119,8 +118,8 @@ class ShareClient:
         return value
 
     async def _subscribe(self, keys: list[int]) -> list[int]:
-        """Configure the share group to start at the earliest offsets and to use the dead-letter
-        topic, and create the group if it does not exist."""
+        """Configure the share group to start at the earliest offsets, to use the dead-letter topic
+        and not to back off, and create the group if it does not exist."""
         name, topics = self._group.name, sorted({self._group.partitions[key][0] for key in keys})
         try:
             with closing(self._group.client()) as client:
@@ -128,7 +127,7 @@ class ShareClient:
                 try:
                     await configs.alter(client, configs.ConfigOwnerType.GROUP, {name: NO_BACKOFF})
                 except ClientError as error:
-                    if error.code not in _LACKS_BACKOFF:
+                    if error.code is not ErrorCode.INVALID_CONFIG:
                         raise
                 await heartbeat(client, name, FIRST_MEMBER, JOINS, topics)
         except ClientError as error:

@@ -65,6 +65,9 @@ REPLICATION_FACTOR_MAX = 7
 """With this limit, a topic of 10,000 partitions fits in one entry (codec.ENTRY_BYTES_MAX)."""
 CONFIGS_PER_REQUEST_MAX = 100
 NO_LAYERS = BrokerLayers()
+_NO_BACKOFF = "share.redelivery.backoff.ms", 0
+"""Allowed at every feature level, because the default backoff applies at every level. Releases that
+do not know the setting ignore it, and never back off."""
 _COMPACT_NOW = "compaction.requested.ms"
 _NAME = re.compile(r"[a-zA-Z0-9._-]+")
 _NO_ASSIGNMENTS: Mapping[int, tuple[int, ...]] = MappingProxyType({})
@@ -445,7 +448,11 @@ def require_readable(
     values = [value for name, value in configs.items() if name.startswith("errors.deadletter")]
     if any(value not in (None, "false") for value in values):
         require_level(image, DEAD_LETTERS, "dead letters of share groups")
-    if any(name.startswith("share.redelivery.") and configs[name] is not None for name in configs):
+    if any(
+        (name, definition(name).parse(value)) != _NO_BACKOFF
+        for name, value in configs.items()
+        if name.startswith("share.redelivery.") and value is not None
+    ):
         require_level(image, SHARE_BACKOFF, "pauses between the deliveries of share groups")
     if any(name.startswith("confluent.") and value is not None for name, value in configs.items()):
         require_level(image, SCHEMA_CHECKS, "checks of the schemas of records")

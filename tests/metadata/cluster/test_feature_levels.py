@@ -108,6 +108,17 @@ def test_a_backoff_needs_level_8() -> None:
     alter(after(image, [FeatureLevelSet(8)]), *setting)
 
 
+@pytest.mark.parametrize("zero", ["0", "00"])
+def test_the_default_backoff_can_be_turned_off_below_level_8(zero: str) -> None:
+    image = after(former_cluster(), [FeatureLevelSet(3)])
+    group = ConfigResource(ConfigResourceType.GROUP, "workers")
+    change = ConfigChange(ConfigOperation.SET, "share.redelivery.backoff.ms", zero)
+    image = after(image, alter_configs(image, group, [change]).records)
+    assert image.config(group) == {"share.redelivery.backoff.ms": zero}
+    with pytest.raises(MetadataError, match="share groups need feature level 8"):
+        alter(image, group, "share.redelivery.backoff.max.ms", "0")
+
+
 def test_checks_of_schemas_need_level_8() -> None:
     image = after(former_cluster(), [FeatureLevelSet(7)])
     with pytest.raises(MetadataError, match="schemas of records need feature level 8"):
