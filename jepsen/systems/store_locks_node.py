@@ -29,7 +29,11 @@ def serve(connection: socket.socket, hold: Hold) -> None:
 
 def main(api: str, port: str, listen: str, directory: str, address: str, *peers: str) -> None:
     family = socket.AF_INET6 if port.startswith("[") else socket.AF_INET
-    member = opened(api, lambda each: each.open(directory, address, peers, listen=listen), TTL_S)
+    member = opened(
+        api,
+        lambda each: each.open(directory, address, peers, listen=listen, unsafe_open=True),
+        TTL_S,
+    )
     with socket.create_server(split(port), family=family) as server, member as hold:
         while True:
             threading.Thread(target=serve, args=(server.accept()[0], hold), daemon=True).start()
