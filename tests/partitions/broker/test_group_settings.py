@@ -33,8 +33,12 @@ def test_own_settings_are_read_again_when_they_have_changed() -> None:
 @pytest.mark.parametrize("kind", ["consumer", "share", "streams"])
 def test_the_assignment_interval_follows_the_broker_and_the_group_without_a_restart(kind) -> None:
     configs = {}
-    image = SimpleNamespace(config=lambda resource: configs.get(resource.name, {}), feature_level=1)
-    settings = coordinator_settings(LiveSettings({}, 1, lambda: image), lambda: image)
+
+    def image():  # Images never change, so a change makes a new one.
+        now = dict(configs)
+        return SimpleNamespace(config=lambda resource: now.get(resource.name, {}), feature_level=1)
+
+    settings = coordinator_settings(LiveSettings({}, 1, image), image)
     interval_ms = getattr(settings, f"{kind}_groups").assignment_interval_ms
     assert interval_ms("g") is None
     configs["1"] = {f"group.{kind}.assignment.interval.ms": "1000"}

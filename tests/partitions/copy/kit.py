@@ -33,6 +33,7 @@ from partitions.testing.object_store import MemoryBucket
 from partitions.testing.reading import bounds, visible
 
 SECOND_US = 1_000_000
+ACLS = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 SCHEMAS = "_schemas"
 COMPACTED = {"cleanup.policy": "compact", "segment.bytes": "1024"}
 COMPACTED |= {"min.cleanable.dirty.ratio": "0.01"}
@@ -223,3 +224,13 @@ def mutate(monkeypatch, function, right, wrong):
     assert right in text
     exec(text.replace(right, wrong), vars(sys.modules[function.__module__]), made)
     monkeypatch.setattr(function, "__code__", made[function.__name__].__code__)
+
+
+async def show(site, client):
+    """Delete all ACLs."""
+    every = wire.delete_acls.DeleteAclsFilter(
+        resource_type_filter=1, resource_name_filter=None, pattern_type_filter=1,
+        principal_filter=None, host_filter=None, operation=1, permission_type=1,
+    )  # fmt: skip
+    await client.request(CONTROLLER, wire.delete_acls.DeleteAclsRequest(filters=[every]))
+    await site.sleep(SECOND_US)

@@ -13,9 +13,8 @@ from partitions.copy.cluster import describing
 from partitions.copy.comparison import compare
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.status import status
-from tests.partitions.copy.kit import SECOND_US, Site, committed, pause, values
+from tests.partitions.copy.kit import ACLS, SECOND_US, Site, committed, pause, show, values
 
-ACLS = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 PLACE = TopicPartition("t", 0)
 DENY_ALL = {"resource_type": 2, "principal": "User:ANONYMOUS", "host": "*", "operation": 2}
 
@@ -35,15 +34,6 @@ async def hide(site, **acl_fields):
         **DENY_ALL | {"permission_type": 2} | acl_fields, resource_name="t", resource_pattern_type=3
     )
     await site.old.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[acl]))
-    await site.sleep(SECOND_US)
-
-
-async def show(site, client):
-    every = wire.delete_acls.DeleteAclsFilter(
-        resource_type_filter=1, resource_name_filter=None, pattern_type_filter=1,
-        principal_filter=None, host_filter=None, operation=1, permission_type=1,
-    )  # fmt: skip
-    await client.request(CONTROLLER, wire.delete_acls.DeleteAclsRequest(filters=[every]))
     await site.sleep(SECOND_US)
 
 

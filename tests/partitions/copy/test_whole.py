@@ -14,9 +14,8 @@ from partitions.copy.findings import FindingKind
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.model import TopicSelection
-from tests.partitions.copy.kit import SECOND_US, mutate, tell, values
+from tests.partitions.copy.kit import ACLS, SECOND_US, mutate, show, tell, values
 from tests.partitions.copy.stories import transaction
-from tests.partitions.copy.test_hidden import ACLS, show
 
 OPEN_ACLS = ACLS | {"allow.everyone.if.no.acl.found": "true"}
 TOPIC, CLUSTER = 2, 4
