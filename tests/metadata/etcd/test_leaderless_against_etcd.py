@@ -51,6 +51,7 @@ DIFFERENT = {
     "LeaseLeases": WAITS,  # etcd answers with what may be stale.
     "MemberAdd": WAITS,  # etcd refuses while any member is missing.
     "Observe": WAITS,  # etcd ends the stream without an error.
+    "Snapshot": WAITS,  # etcd sends what may be stale.
     **dict.fromkeys(
         ("MemberPromote", "MemberRemove", "MemberUpdate"), "etcdserver: member not found"
     ),

@@ -77,6 +77,7 @@ def test_a_fetch_that_fails_keeps_no_view_of_its_request() -> None:
     cluster.run(client.create_topic("held", 1, 3))
     cluster.run(client.produce("held", 0, batch_of(b"x")))
     cluster.run(client.delete_topic("held"))
+    assert cluster.reactor.run_until(lambda: not cluster.replicas("held", 0))
     client.patience_us = 500_000
     with pytest.raises(ClientError, match="UNKNOWN_TOPIC"):  # a view kept is a BufferError
         cluster.run(client.fetch("held", 0, 0))
