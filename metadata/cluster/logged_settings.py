@@ -35,13 +35,19 @@ class LoggedSettings:
     def begin(self, snapshot: MetadataImage) -> None:
         """Start from the settings in the snapshot that precedes the log's entries."""
         self._configs.update(snapshot.configs)
+        self._forget()
+
+    def _forget(self) -> None:
+        """Drop what was derived from the settings. `LiveSettings` does so for a new image."""
+        self._topics.clear()
+        self._image = MetadataImage(configs=self._configs)
 
     def add(self, entries: Sequence[Entry]) -> None:
         """Apply the changes of settings in the next entries of the metadata log."""
         for entry in entries:
             if entry.kind is EntryKind.DATA:
                 for record in settings_in(entry.payload):
-                    self._topics.clear()
+                    self._forget()
                     if isinstance(record, TopicCreated):  # a deleted topic may have had this name
                         self._configs.pop(
                             ConfigResource(ConfigResourceType.TOPIC, record.name), None
