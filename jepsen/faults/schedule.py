@@ -40,7 +40,11 @@ AIMED: Final = {
 healthy other nodes. The few random faults of a short run rarely have all three."""
 AIMED_FAILOVERS: Final = 2
 AIMED_SHARE: Final = 0.6
-"""Aimed faults may take this share of the time limit. The rest is left to random ones."""
+"""Aimed faults may take this share of a time limit. The rest is left to random ones."""
+RUN_S_MIN: Final = 30.0
+RANDOM_S_MIN: Final = 12.0
+"""Without a time limit, random faults follow the aimed ones for at least this many seconds, and
+until both together have taken `RUN_S_MIN`."""
 ALL_KILLED: Final = "kill:all"
 ALL_KILLED_S: Final = 1.0
 
@@ -130,12 +134,11 @@ def first_partition(failover_s: float | None, pace: float) -> FaultSet:
 
 
 def aimed_faults(
-    names: Sequence[str], nodes: int, failover_s: float | None, pace: float, time_limit_s: float
+    names: Sequence[str], nodes: int, failover_s: float | None, pace: float
 ) -> list[FaultSet]:
     """Schedule faults that hit the leader alone, each for long enough to replace it.
 
-    These are the faults that the user has named with a variant, and then those of `AIMED`, as far
-    as they fit into their share of the time limit.
+    These are the faults that the user has named with a variant, and then those of `AIMED`.
     """
     if nodes == 1:
         return []
@@ -150,12 +153,24 @@ def aimed_faults(
         lasts_s[ALL_KILLED] = ALL_KILLED_S
 
     wanted = (FaultSet(CALM_S[0], [name], seconds) for name, seconds in lasts_s.items())
-    fitting, left_s = [], AIMED_SHARE * time_limit_s
-    for fault_set in at_pace(wanted, pace):
+    return list(at_pace(wanted, pace))
+
+
+def fitting(aimed: Iterable[FaultSet], time_limit_s: float | None) -> list[FaultSet]:
+    """Select the aimed faults that fit into their share of the time limit; all if there is none."""
+    found, left_s = [], inf if time_limit_s is None else AIMED_SHARE * time_limit_s
+    for fault_set in aimed:
         if (takes_s := fault_set.after_s + fault_set.lasts_s) <= left_s:
-            fitting.append(fault_set)
+            found.append(fault_set)
             left_s -= takes_s
-    return fitting
+    return found
+
+
+def random_faults_s(time_limit_s: float | None, aimed_s: float, pace: float) -> float:
+    """Return the seconds for random faults, after the aimed ones have taken `aimed_s`."""
+    if time_limit_s is None:
+        return max(RUN_S_MIN - aimed_s, RANDOM_S_MIN / pace)
+    return max(time_limit_s - aimed_s, 0)
 
 
 def each_alone(names: Sequence[str]) -> Iterator[FaultSet]:

@@ -45,7 +45,7 @@ class AdapterCalls:
 
     def __init__(self, system: System, start_timeout_s: float | None = None) -> None:
         self._system = system
-        timeout_s = start_timeout_s or (
+        self.start_timeout_s = timeout_s = start_timeout_s or (
             system.start_timeout_s if isinstance(system, Processes) else READY_S
         )
         # Built-in adapters limit each command of a node themselves, with a more precise error.

@@ -30,7 +30,9 @@ from jepsen.faults.schedule import (
     each_alone,
     fault_sets,
     first_partition,
+    fitting,
     in_turn,
+    random_faults_s,
 )
 from jepsen.faults.targets import leaders
 from jepsen.histories.operation import FAIL, HEAL, INFO, INVOKE, NEMESIS, OK, Op
@@ -76,7 +78,8 @@ class LivePlan:
     """The options of a run that concern its clients and faults."""
 
     faults: Sequence[str]
-    time_limit_s: float
+    time_limit_s: float | None
+    """With None, the run lasts as long as its faults need."""
     seed: int
     clients: int | None = None
     """With None, the number depends on the workload and the nodes: see `roles`."""
@@ -143,7 +146,8 @@ class LiveRun(RunContext):
         if isinstance(workload, TotalQueue):
             workload.optional_operations = getattr(system, "optional_operations", ())
         self.follows_faults = isinstance(workload, FollowsFaults)
-        self.recovery_s = max(self.recovery_s, plan.start_timeout_s or 0)
+        self._calls = calls or AdapterCalls(system, plan.start_timeout_s)
+        self.recovery_s = max(self.recovery_s, self._calls.start_timeout_s)
         self.client_grace_s = CLIENT_GRACE_S
         self.progress = RunProgress()
         self.stuck = False
@@ -163,8 +167,8 @@ class LiveRun(RunContext):
         """Whether a partition between nodes still has to show an effect, with no other fault in
         force. Beside a kill or a pause, it may only cut off a node that does nothing anyway."""
         self._is_random = False
-        """Whether the faults within the time limit are running. Other faults come one at a time,
-        and are never cut short."""
+        """Whether the aimed or random faults are running. One of them that has tested nothing is
+        repeated alone afterwards."""
         self._leaders = LeaderChangeWatch(system)
         self._has_failed_over = True
         """False if the run was to begin by isolating the leader, to force a failover, but found
@@ -191,7 +195,6 @@ class LiveRun(RunContext):
         self._targets = Random(f"targets/{plan.seed}")
         self._plan = plan
         self._system = system
-        self._calls = calls or AdapterCalls(system, plan.start_timeout_s)
         self._random = Random(plan.seed)
         self._began_ns = time.monotonic_ns()
         self._directory = directory
@@ -387,7 +390,7 @@ class LiveRun(RunContext):
         if "partition" in names:
             names += [LEADER_CUT_OFF, ALL_CUT_OFF]
         nodes, failover_s = len(self._system.nodes), failover_of(self._system)
-        aimed = aimed_faults(plan.faults, nodes, failover_s, plan.pace, plan.time_limit_s)
+        aimed = aimed_faults(plan.faults, nodes, failover_s, plan.pace)
         nemesis = LiveNemesis(
             self._system,
             [*names, *(name for fault_set in aimed for name in fault_set.faults)],
@@ -407,9 +410,10 @@ class LiveRun(RunContext):
         else:
             if LEADER_CUT_OFF in names:
                 await self._isolate_leader(nemesis)
-            self._is_random = True
-            with trio.move_on_after(plan.time_limit_s):
-                await nemesis.run(aimed)
+            self._is_random, began = True, trio.current_time()
+            await nemesis.run(aimed := fitting(aimed, plan.time_limit_s))
+            aimed_s = trio.current_time() - began
+            with trio.move_on_after(random_faults_s(plan.time_limit_s, aimed_s, plan.pace)):
                 random.setstate(state)
                 drawn = at_pace(fault_sets(plan.faults, random), plan.pace)
                 await nemesis.run(map(self._with_a_missing_fault, drawn) if aimed else drawn)

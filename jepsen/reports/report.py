@@ -85,7 +85,8 @@ def _nemesis(results: Mapping[str, Any]) -> dict[str, str]:
 
 def _length(results: Mapping[str, Any]) -> dict[str, str]:
     each_s, pace = results["each_s"], results.get("pace", 1)
-    length = {"time-limit": f"{results['time_limit_s']:g}"}
+    limit_s = results["time_limit_s"]
+    length = {} if limit_s is None else {"time-limit": f"{limit_s:g}"}
     if each_s is not None:
         length = {"each": f"{each_s:g}"}
     return length if pace == 1 else length | {"pace": f"{pace:g}"}

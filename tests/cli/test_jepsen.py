@@ -17,7 +17,7 @@ from jepsen import workers
 from jepsen.adapter import Option
 from jepsen.clients.client import Client, Unsuitable
 from jepsen.faults.schedule import FaultSet
-from jepsen.live import periodic_check, runner
+from jepsen.live import adapter_calls, periodic_check, runner
 from jepsen.live.nemesis import LiveNemesis
 from jepsen.presets import PRESETS, Preset
 from jepsen.systems import SYSTEMS
@@ -74,6 +74,7 @@ RECOVERY_S = workers.RECOVERY_S
 def run(quorate: Runner, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Run:
     """Run the workload `register`, unless the arguments select another one."""
     monkeypatch.setattr(workers, "RECOVERY_S", 0.1)
+    monkeypatch.setattr(adapter_calls, "READY_S", 0.1)
     monkeypatch.setattr(runner, "BACK_S", 0.1)
     monkeypatch.setattr(runner, "fault_sets", lambda names, _: iter([FaultSet(0.1, names, 0.1)]))
     monkeypatch.setattr(runner, "first_partition", lambda *_: FaultSet(0, ["partition:one"], 0.1))

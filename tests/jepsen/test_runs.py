@@ -15,7 +15,7 @@ from jepsen.histories.files import Recorder
 from jepsen.histories.operation import INVOKE, OK, Op
 from jepsen.links.kinds import KINDS
 from jepsen.links.links import Links
-from jepsen.live import runner
+from jepsen.live import adapter_calls, runner
 from jepsen.live.runner import LivePlan, RunProgress
 from jepsen.systems import SYSTEMS
 from jepsen.workloads.register import RegisterWorkload
@@ -211,6 +211,7 @@ def test_nodes_that_are_stuck_write_down_what_they_do(
 
     dumped: list[Stuck] = []
     monkeypatch.setattr(workers, "RECOVERY_S", 0.05)
+    monkeypatch.setattr(adapter_calls, "READY_S", 0.05)
     monkeypatch.setitem(SYSTEMS, "memory", Stuck)
     runs.make(OPTIONS, runs.new_directory(tmp_path, OPTIONS), lambda _: None)
     assert len(dumped) == 1

@@ -5,7 +5,6 @@ from __future__ import annotations
 import random
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -40,8 +39,12 @@ if TYPE_CHECKING:
 WEEK_S: Final = 604_800
 AUTHENTICATION_S: Final = 10.0
 OF_SECURITY: Final = ("security.", "ssl.", "sasl.", "enable.ssl.", "enable.sasl.", "https.")
-time_limit_option: Final = partial(
-    click.option, "--time-limit", type=Seconds(1, WEEK_S), default=30.0, show_default=True
+time_limit_option: Final = click.option(
+    "--time-limit",
+    type=Seconds(1, WEEK_S),
+    help="Seconds of faults in a run. Aimed faults that do not fit are left out. A first "
+    "partition, and faults that chance left out, add to it. [default: as long as the faults need, "
+    "and at least 30]",
 )
 
 
@@ -113,7 +116,7 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
         note(f"{preset.finding}: {preset.published}")
 
 
-@click.command(epilog="Example: quorate jepsen run --nemesis kill,pause --time-limit 30")
+@click.command(epilog="Example: quorate jepsen run --nemesis kill,pause")
 @click.option(
     "--preset",
     type=choice("jepsen.presets:PRESETS"),
@@ -155,9 +158,7 @@ def _preset(ctx: click.Context, param: click.Parameter, name: str | None) -> Non
 @machine_options
 @client_config_option
 @start_timeout_option
-@time_limit_option(
-    help="Seconds of faults. A first partition, and faults that chance left out, add to it."
-)
+@time_limit_option
 @click.option(
     "--each",
     "each_s",
@@ -204,7 +205,7 @@ def run(
     ssh: Ssh | None,
     client_config: Path | None,
     start_timeout_s: float | None,
-    time_limit: float,
+    time_limit: float | None,
     each_s: float | None,
     pace: float,
     seed: int | None,
@@ -340,7 +341,7 @@ def _named(anomalies: Mapping[str, int]) -> str:
 @machine_options
 @client_config_option
 @start_timeout_option
-@time_limit_option(help="Seconds of faults in each run.")
+@time_limit_option
 @click.option(
     "--seed", type=int, help="Seed of the first run; the others count up from it. [default: random]"
 )
@@ -354,7 +355,7 @@ def test_all(
     ssh: Ssh | None,
     client_config: Path | None,
     start_timeout_s: float | None,
-    time_limit: float,
+    time_limit: float | None,
     seed: int | None,
     junit: Path | None,
     store: Path,
@@ -391,7 +392,7 @@ def _all_runs(
     systems: Sequence[str],
     given: Mapping[str, str],
     nodes: int | None,
-    time_limit: float,
+    time_limit: float | None,
     seed: int,
 ) -> list[RunOptions]:
     """Plan one run for each workload that each system supports.

@@ -7,7 +7,15 @@ from random import Random
 import pytest
 
 from jepsen.faults import FAULTS
-from jepsen.faults.schedule import RECOVERY_S, FaultSet, aimed_faults, at_pace, fault_sets, in_turn
+from jepsen.faults.schedule import (
+    RECOVERY_S,
+    FaultSet,
+    aimed_faults,
+    at_pace,
+    fault_sets,
+    fitting,
+    in_turn,
+)
 
 NAMES = ("kill", "pause")
 
@@ -27,7 +35,7 @@ def drawn(seed: int, names: Sequence[str] = NAMES) -> list[FaultSet]:
     ],
 )
 def test_aimed_faults_leave_time_for_random_ones(names, failover_s, limit_s, aimed):
-    found = aimed_faults(names.split(), 3, failover_s, 1, limit_s)
+    found = fitting(aimed_faults(names.split(), 3, failover_s, 1), limit_s)
     assert [name for fault_set in found for name in fault_set.faults] == aimed.split()
     assert sum(fault_set.after_s + fault_set.lasts_s for fault_set in found) <= 0.6 * limit_s
 

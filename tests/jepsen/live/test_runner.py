@@ -21,7 +21,7 @@ from jepsen.faults.network import Flapping
 from jepsen.faults.schedule import FaultSet
 from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op, calls
 from jepsen.links.links import Links
-from jepsen.live import runner, threaded_client
+from jepsen.live import adapter_calls, runner, threaded_client
 from jepsen.live.runner import LivePlan, LiveRun
 from jepsen.workloads import WORKLOADS
 from jepsen.workloads.register import RegisterWorkload
@@ -228,6 +228,7 @@ class RefusingSystem(OddSystem):
 
 async def test_a_system_that_takes_no_writes_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(workers, "RECOVERY_S", 0.05)
+    monkeypatch.setattr(adapter_calls, "READY_S", 0.05)
     monkeypatch.setattr(runner, "BACK_S", 0.05)
     history = await run(RefusingSystem(sys.maxsize))
     assert {op.type for op in history if op.process != NEMESIS} == {INVOKE, FAIL}

@@ -223,6 +223,23 @@ def test_aimed_faults_come_alone_and_within_the_time_limit():
     assert others[-1].ended - first.ended <= 30.001e9
 
 
+@pytest.mark.parametrize("failover_s", [2, 12])
+def test_without_a_time_limit_all_aimed_faults_run_and_then_random_ones(failover_s):
+    system = MemorySystem(links=BusyLinks())
+    system.failover_s = failover_s
+    (_, *others), figures = ran(["kill", "pause", "partition"], None, system=system)
+    assert [row["targets"][0] for row in figures["effects"][1:3]] == ["unheard", "bridge"]
+    lasted_s = [(each.ended - each.begun) / 1e9 for each in others]
+    assert lasted_s[:4] == pytest.approx([2 * failover_s] * 3 + [1])
+    assert len(others) > 4
+
+
+@pytest.mark.parametrize(("typed_s", "waits_s"), [(None, 60), (60, 60), (180, 180), (1, 40)])
+def test_clients_wait_for_the_start_timeout_after_the_last_heal(typed_s, waits_s):
+    plan = LivePlan(["kill"], None, 1, start_timeout_s=typed_s)
+    assert LiveRun(plan, MemorySystem(), RegisterWorkload(), [].append).recovery_s == waits_s
+
+
 def test_the_figures_name_the_faults_that_ran_and_the_others():
     system = Electing(links=BusyLinks())
     _, figures = ran(["kill", "pause:one", "partition"], 0.01, system=system, are_named=False)

@@ -28,9 +28,6 @@ from tests.jepsen.toys.clock import Clock
 from tests.jepsen.toys.cluster import FAILOVER_S, Cluster, Connection
 from tests.jepsen.toys.services import Leases, State
 
-TIME_LIMIT_S = 30.0
-"""The default of `--time-limit`."""
-
 
 class ToySystem:
     """The adapter of a toy."""
@@ -113,12 +110,12 @@ class Outcome(NamedTuple):
 
 def with_its_fault(toy, seed, **options):
     """Return the plan of `quorate jepsen run --nemesis FAULT`."""
-    return LivePlan([toy.fault], TIME_LIMIT_S, seed, **options)
+    return LivePlan([toy.fault], None, seed, **options)
 
 
 def with_all_faults(toy, seed):
     """Return the plan of a run of `quorate jepsen test-all`."""
-    return LivePlan(list(FAULTS), TIME_LIMIT_S, seed, are_named=False)
+    return LivePlan(list(FAULTS), None, seed, are_named=False)
 
 
 @gc_disabled()
