@@ -14,7 +14,8 @@ reads all data again, and checks the history of the clients. Start reading at `r
   `plugins` imports them, `user_errors` explains their mistakes, and `deadlines` ends their calls.
 - `hosts`: the machine of a node, and its processes. `remote`: nodes on other machines, over SSH.
 - `links`: network links between nodes and to clients, which can be cut and slowed.
-- `faults`: the faults, and their schedule.
+- `faults`: the faults, and their schedule. `fault_words` describes them to people.
+- `run_directories`: where runs are stored.
 - `live`: runs with real processes. `checker_process` checks their history while they last.
 - `simulated`: the same workloads and checkers on brokers with a virtual network, clock and disk.
 - `disks`, `mutants`: quorate on failing disks, and with deliberate bugs that have to be detected.

@@ -9,6 +9,7 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from jepsen import run_directories
 from jepsen.checkers import linearizability, models, sets
 from jepsen.checkers.foreign import knossos
 from jepsen.checkers.transactions.isolation import MODELS, STRICT
@@ -144,8 +145,6 @@ def save(
     The history file at `path` is not copied, and the link `store/latest` still points to the latest
     real run.
     """
-    from jepsen import runs  # imports all systems, which takes a second
-
     results = {
         "system": SYSTEM,
         "workload": options.workload,
@@ -158,10 +157,10 @@ def save(
         "verdict": asdict(verdict),
     }
     page = report(results, found.history)
-    directory = runs.directory_in(store, f"{SYSTEM}-{options.workload}", is_latest=False)
-    (directory / runs.RESULTS).write_text(json.dumps(results, indent=1) + "\n")
-    (directory / runs.REPORT).write_bytes(page)
-    return directory / runs.REPORT
+    directory = run_directories.directory_in(store, f"{SYSTEM}-{options.workload}", is_latest=False)
+    (directory / run_directories.RESULTS).write_text(json.dumps(results, indent=1) + "\n")
+    (directory / run_directories.REPORT).write_bytes(page)
+    return directory / run_directories.REPORT
 
 
 def _command(path: Path, options: AnalysisOptions) -> str:

@@ -11,14 +11,14 @@ import json
 import sys
 from pathlib import Path
 
-from jepsen import runs
+from jepsen import run_directories, runs
 
 
 def main(directory: Path) -> None:
-    results = runs.read_results(directory)
+    results = run_directories.read_results(directory)
     workload, model = results["workload"], results.get("consistency_model")
     for _ in sys.stdin:
-        verdict = runs.judge(runs.history_of(directory), workload, model)
+        verdict = runs.judge(run_directories.history_of(directory), workload, model)
         found = verdict.counts() if verdict.valid is False else {}
         sys.stdout.write(json.dumps(found) + "\n")
         sys.stdout.flush()

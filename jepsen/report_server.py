@@ -16,7 +16,7 @@ from typing import Any, Final
 from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
-from jepsen import runs
+from jepsen import run_directories, runs
 from jepsen.clients.client import Unsuitable
 from jepsen.reports.markup import POLICY, element, page, table
 from jepsen.reports.outcomes import badge
@@ -30,7 +30,7 @@ TYPES: Final = {".html": "text/html", **dict.fromkeys(TEXTS, TEXT)}
 
 def index(store: Path) -> bytes:
     """Render the HTML page that lists all runs in the directory `store`, the newest first."""
-    rows = [_row(store, directory) for directory in reversed(list(runs.runs(store)))]
+    rows = [_row(store, directory) for directory in reversed(list(run_directories.runs(store)))]
     return page(
         "Runs",
         element("h1", "Runs"),
@@ -40,9 +40,9 @@ def index(store: Path) -> bytes:
 
 def _row(store: Path, directory: Path) -> list[Element | str]:
     path = directory.relative_to(store).as_posix()
-    report = element("a", path, href=quote(f"{path}/{runs.REPORT}"))
+    report = element("a", path, href=quote(f"{path}/{run_directories.REPORT}"))
     try:
-        results = runs.read_results(directory)
+        results = run_directories.read_results(directory)
     except Unsuitable:
         return [report, "its results cannot be read"]
     anomalies = results["verdict"]["anomalies"] if results["ended"] else ()
@@ -52,13 +52,13 @@ def _row(store: Path, directory: Path) -> list[Element | str]:
         ", ".join(anomalies),
         ", ".join(results["faults"]),
         element("span", "" if results["seed"] is None else str(results["seed"])),
-        element("span", *_links(path, has_history=(directory / runs.HISTORY).exists())),
+        element("span", *_links(path, has_history=(directory / run_directories.HISTORY).exists())),
     ]
 
 
 def _links(path: str, *, has_history: bool) -> Iterator[Element | str]:
     if has_history:
-        yield element("a", "history", href=quote(f"{path}/{runs.HISTORY}"))
+        yield element("a", "history", href=quote(f"{path}/{run_directories.HISTORY}"))
         yield " "
     yield element("a", "files", href=quote(f"{path}/"))
 
@@ -115,7 +115,7 @@ class _Handler(SimpleHTTPRequestHandler):
             if path == store:
                 return self._send(index(store))
             if path.is_relative_to(store):
-                if path.name == runs.REPORT and not path.exists():
+                if path.name == run_directories.REPORT and not path.exists():
                     return self._send(runs.draw(path.parent))
                 return super().send_head()
             self.send_error(HTTPStatus.NOT_FOUND)

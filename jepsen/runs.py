@@ -1,4 +1,4 @@
-"""Carries out a live run from start to report, and manages the directories of runs.
+"""Carries out a live run from start to report.
 
 A run's directory, such as `store/quorate-queue/TIME/`, holds its history, its verdict and the
 nodes' logs. A *figure* is a named statistic or remark in a verdict.
@@ -10,10 +10,9 @@ import json
 import logging
 import shutil
 import sys
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import asdict, replace
-from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from types import MappingProxyType
@@ -40,6 +39,14 @@ from jepsen.options import configured, recorded
 from jepsen.remote.logins import Ssh
 from jepsen.reports.outcomes import WORDS
 from jepsen.reports.report import report
+from jepsen.run_directories import (
+    HISTORY,
+    REPORT,
+    RESULTS,
+    directory_in,
+    history_of,
+    read_results,
+)
 from jepsen.systems import SYSTEMS
 from jepsen.systems.brokers import BrokerSystem, ClientSecurity
 from jepsen.systems.kafka_compatible import KafkaCompatible
@@ -50,16 +57,8 @@ from jepsen.systems.system import NODES, System
 from jepsen.user_errors import check_system, explained, failover_of, new_workload
 from jepsen.workloads import WORKLOADS, judging
 from jepsen.workloads.workload import Workload
-from metadata.input.files import REPORT as REPORT_KIND
-from metadata.input.files import InvalidFile, read_json
 
 T = TypeVar("T")
-HISTORY: Final = "history.jsonl"
-NEEDED: Final = {"workload", "system", "faults", "seed", "ended", "verdict"}
-"""A test run's `results.json` must have these fields, or it is refused as invalid."""
-RESULTS: Final = "results.json"
-REPORT: Final = "report.html"
-LATEST: Final = "latest"
 ADMINISTRATION: Final = "administration"
 """Under this key, a simulation's statistics (`Verdict.figures`) count the administrative requests
 of each kind that the cluster accepted and that had something to do."""
@@ -199,18 +198,6 @@ def _mismatch(system: str, workload: str) -> str:
     if own := workloads_of(system):
         parts.append(f"{system} supports {', '.join(own)}.")
     return " ".join(parts)
-
-
-def directory_in(store: Path, name: str, *, is_latest: bool = True) -> Path:
-    """Create and return the directory `store/name/TIME` for a new run, and point the link
-    `store/name/latest` to it. With `is_latest`, `store/latest` points to it too."""
-    parent = store / name.replace(":", ".")
-    directory = parent / datetime.now(UTC).strftime("%Y%m%dT%H%M%S.%f")
-    directory.mkdir(parents=True)
-    for link in (parent / LATEST, store / LATEST) if is_latest else (parent / LATEST,):
-        link.unlink(missing_ok=True)
-        link.symlink_to(directory.relative_to(link.parent))
-    return directory
 
 
 def make(options: RunOptions, directory: Path, watch: Watch) -> Verdict:
@@ -444,14 +431,6 @@ def _observe(
     return _Observed(left_out, seen, run.client_nodes)
 
 
-def history_of(path: Path) -> Iterable[Op]:
-    """Open the history in a run's directory or in a file. Each iteration reads the file again.
-
-    Raise ValueError if the file is invalid.
-    """
-    return files.read(path / HISTORY if path.is_dir() else path)
-
-
 def judge(history: Iterable[Op], workload: str, model: str | None = None) -> Verdict:
     """Check a history for violations of the named workload's guarantees, for a system that did not
     recover after its faults ended, and for nodes that crashed."""
@@ -502,21 +481,3 @@ def write_results(
         "client_nodes": client_nodes,
     }
     (directory / RESULTS).write_text(json.dumps(document, indent=1) + "\n")
-
-
-def read_results(directory: Path) -> dict[str, Any]:
-    """Read the results that `write_results` wrote. Raise Unsuitable if they are missing or
-    invalid."""
-    try:
-        document = read_json(directory / RESULTS, REPORT_KIND)
-        if isinstance(document, dict) and document.keys() >= NEEDED:
-            return document
-    except InvalidFile as error:
-        raise Unsuitable(f"{directory} is not the directory of a run: {error}") from error
-    raise Unsuitable(f"{directory} is not the directory of a run")
-
-
-def runs(store: Path) -> Iterator[Path]:
-    """Iterate over the directories of all stored runs, the oldest first."""
-    found = [path.parent for path in store.glob(f"*/*/{RESULTS}") if not path.parent.is_symlink()]
-    return iter(sorted(found, key=lambda path: path.name))

@@ -24,7 +24,7 @@ from itertools import filterfalse
 from operator import methodcaller
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar, Unpack
 
-from metadata.host import client, on_failure, opening
+from metadata.host import client, on_failure
 from metadata.host import store as on_trio
 from metadata.host.blocks import async_block, async_holding_block
 from metadata.host.futures import SignalSafeFuture
@@ -51,6 +51,8 @@ def open(  # as `metadata.open`
     **options: Unpack[OpenOptions],
 ) -> AbstractAsyncContextManager[Store]:
     """Run a member of a store during an `async with` block. See `quorate.store.open`."""
+    from metadata.host import opening  # A client needs no engine.
+
     return _member(partial(opening.open_store, directory, address, peers), options)
 
 

@@ -22,7 +22,7 @@ from functools import partial, wraps
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, ParamSpec, TypeVar, Unpack
 
-from metadata.host import client, locks, on_failure, opening
+from metadata.host import client, locks, on_failure
 from metadata.host import store as on_trio
 from metadata.host.blocks import block, holding_block
 from metadata.host.leaders import ElectedLeaders
@@ -59,6 +59,8 @@ def open(  # as `metadata.open`
         raise wrong_type("cancel", "a threading.Event", cancel)
     if callable(callback := options.get("on_failure")):
         options["on_failure"] = on_failure.without_loop(callback)
+    from metadata.host import opening  # A client needs no engine.
+
     return Store(lambda: opening.open_store(directory, address, peers, **options), cancel)
 
 

@@ -6,7 +6,7 @@ nodes, and `network` those of links; `clients`, `disks`, `clocks`, `transfers`, 
 `Fault.end` and `System.heal` end a fault.
 
 Each fault checks whether it had an effect, and returns that as `evidence`. `inconclusive` words the
-reasons why the faults of a run have tested too little, and `words` describes a fault to people.
+reasons why the faults of a run have tested too little.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from jepsen.faults.words import described
+from jepsen.fault_words import described
 from jepsen.hosts.process_tree import State
 from jepsen.systems.system import System
 

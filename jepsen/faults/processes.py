@@ -7,10 +7,11 @@ from collections.abc import Callable, Collection
 from random import Random
 from typing import ClassVar, Final
 
+from jepsen.fault_words import GROUPS
 from jepsen.faults.evidence import Evidence, of_both, of_kill, of_pause, states
 from jepsen.faults.network import PartitionFault, TrafficEffect, between
 from jepsen.faults.schedule import Fault
-from jepsen.faults.targets import GROUPS, shuffled
+from jepsen.faults.targets import shuffled
 from jepsen.links.links import Effect
 from jepsen.systems.system import System
 

@@ -23,8 +23,6 @@ has selected."""
 RECOVERY_S: Final = 6.0
 ALONE_S: Final = 4.0
 """A requested fault that the random schedule has left out runs alone for this many seconds."""
-DEFAULT_FAULTS: Final = ("kill", "pause", "partition", "slow", "loss")
-"""The default of `--nemesis`."""
 LEADER_CUT_OFF: Final = "partition:one"
 ALL_CUT_OFF: Final = "partition:all"
 FAILOVERS: Final = 3

@@ -2,22 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Mapping
+from collections.abc import Hashable, Mapping
 from contextlib import suppress
 from random import Random
-from typing import Final
 
 from jepsen.clients.client import Failed, Unknown
 from jepsen.systems.system import System
-
-GROUPS: Final[dict[str, Callable[[int], int]]] = {
-    "one": lambda nodes: 1,
-    "minority": lambda nodes: max(1, (nodes - 1) // 2),
-    "majority": lambda nodes: nodes // 2 + 1,
-    "all": lambda nodes: nodes,
-}
-"""Maps each variant of a node fault, as in `kill:minority`, to a function that computes from the
-cluster's size how many nodes it affects."""
 
 
 def shuffled(system: System, random: Random, leader_first: bool) -> list[int]:

@@ -10,10 +10,10 @@ from typing import Any, Final, Protocol, TypeVar, cast
 import trio
 
 from jepsen.deadlines import Overdue
+from jepsen.fault_words import described
 from jepsen.faults import new_fault
 from jepsen.faults.evidence import Evidence, despite_writes
 from jepsen.faults.schedule import FaultSet
-from jepsen.faults.words import described
 from jepsen.histories.operation import HEAL
 from jepsen.live.adapter_calls import AdapterCalls, failure
 from jepsen.live.leaders import (

@@ -18,11 +18,11 @@ import trio
 
 from jepsen import deadlines
 from jepsen.clients.client import AsyncClient, Unsuitable
+from jepsen.fault_words import DEFAULT_FAULTS
 from jepsen.faults import evidence, inconclusive, is_between_nodes
 from jepsen.faults.network import OF_CLIENTS
 from jepsen.faults.schedule import (
     ALL_CUT_OFF,
-    DEFAULT_FAULTS,
     LEADER_CUT_OFF,
     FaultSet,
     aimed_faults,

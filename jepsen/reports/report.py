@@ -11,8 +11,7 @@ from typing import Any, Final
 from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
-from jepsen.faults.schedule import DEFAULT_FAULTS
-from jepsen.faults.words import described
+from jepsen.fault_words import DEFAULT_FAULTS, described
 from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import INVOKE, NEMESIS, Op
 from jepsen.reports import anomalies, losses, moments, offsets, timeline

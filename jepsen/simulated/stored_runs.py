@@ -8,7 +8,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Final
 
-from jepsen import runs
+from jepsen import run_directories, runs
 from jepsen.histories import files
 from jepsen.simulated.runner import RunOutcome
 
@@ -18,8 +18,8 @@ TRACE: Final = "trace.txt"
 def save(store: Path, outcome: RunOutcome) -> Path:
     """Write the history, verdict, report and trace of a run. Returns its directory."""
     plan = outcome.plan
-    directory = runs.directory_in(store, f"simulated-{plan.workload}")
-    with files.Recorder(directory / runs.HISTORY) as history:
+    directory = run_directories.directory_in(store, f"simulated-{plan.workload}")
+    with files.Recorder(directory / run_directories.HISTORY) as history:
         for op in outcome.history:
             history.append(op)
     document = {
@@ -32,7 +32,7 @@ def save(store: Path, outcome: RunOutcome) -> Path:
         "ended": True,
         "verdict": asdict(outcome.verdict),
     }
-    (directory / runs.RESULTS).write_text(json.dumps(document, indent=1) + "\n")
+    (directory / run_directories.RESULTS).write_text(json.dumps(document, indent=1) + "\n")
     (directory / TRACE).write_text(outcome.trace)
     runs.write_report(directory)
     return directory

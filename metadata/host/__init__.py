@@ -9,10 +9,10 @@
   `on_failure` tells the program of the member's end.
 - `client` implements the interface for members in other processes, and `dialling` picks one of
   them. `stalls` notices one that cannot serve. `client_connections` has both ends of those
-  connections, and `protection` their secrets and TLS.
+  connections, and `protection` their secrets and TLS. `guest_service` joins them to a member.
 - `etcd` is the port for clients of etcd's API.
-- `snapshots` saves and restores files, and `copying` copies into a running store. `salvage` advises
-  on a directory that an interrupted write has damaged.
+- `snapshot_files` saves files, `snapshots` restores them, and `copying` copies into a running
+  store. `salvage` advises on a directory that an interrupted write has damaged.
 - `threads` runs a store for programs without trio, and `options` has the types of their options.
   `signals` lets such a program exit while its store is still opening. `futures`, `locking` and
   `statements` keep a signal handler's exception from leaving a lock held.

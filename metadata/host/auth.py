@@ -5,7 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 import trio
 
@@ -13,9 +13,11 @@ from metadata.store import arguments
 from metadata.store.auth import changes, passwords, permissions
 from metadata.store.auth.changes import ACCESSES, ChangeAuth
 from metadata.store.errors import InvalidRequest
-from metadata.store.member import StoreMember
 from metadata.store.operations import Operation
 from metadata.store.values import Key, Permission, span
+
+if TYPE_CHECKING:
+    from metadata.store.member import StoreMember
 
 Access = Literal["read", "write", "readwrite"]
 

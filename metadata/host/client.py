@@ -34,8 +34,7 @@ from metadata.store.auth.guests import REFUSED
 from metadata.store.client_session import StoreSession
 from metadata.store.errors import OutcomeUnknown, StoreError, Unavailable
 from metadata.store.large_answers import Assembly
-from metadata.store.operations import Operation, Range
-from metadata.store.service import WAIT_US
+from metadata.store.operations import WAIT_US, Operation, Range
 from metadata.store.state.machine import Answer as Written
 from metadata.store.state.machine import refuse_invalid
 from metadata.store.tls import Tls

@@ -20,12 +20,9 @@ import cbor2
 import trio
 from trio.lowlevel import wait_readable
 
-from metadata.host.auth import hash_in_threads
 from metadata.host.protection import Protection
 from metadata.rpc import FRAME_BYTES_MAX, UNREACHABLE, Rpc, RpcAnswer
 from metadata.store.auth.guests import Guest
-from metadata.store.member import StoreMember
-from metadata.store.service import StoreService
 from metadata.store.snapshots import is_successor
 from raftlog import system
 from raftlog.addresses import join, split
@@ -365,29 +362,6 @@ def guests_max(most: int = GUESTS_MAX) -> int:
     descriptors if that is less."""
     files, _ = getrlimit(RLIMIT_NOFILE)
     return most if files == RLIM_INFINITY else min(most, files // 2)
-
-
-def guests_of(
-    member: StoreMember,
-    cluster_id: str,
-    run_pass: RunPass,
-    complaints: Complaints,
-    protection: Protection,
-) -> StoreGuests:
-    """Create the server that accepts connections from the store's clients, and answers their
-    requests (reads, writes, watches and so on) through `member`."""
-    connections = StoreConnections(run_pass, protection)
-    rpc = connections.rpc = Rpc(member.reactor, ReplicaId(0, b""), connections.send)
-    hash_in_threads(member)
-    service = StoreService(member.reactor, rpc, member, cluster_id, connections.close)
-    return StoreGuests(
-        connections,
-        cluster_id,
-        service.disconnected,
-        complaints,
-        service.connected,
-        member.boundary,
-    )
 
 
 async def serve_guests(

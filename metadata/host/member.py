@@ -57,6 +57,8 @@ def _as_bound(address: str | int, url: str) -> str:
 class LocalStore(Store):
     """A store whose member runs in this process, from `quorate.store.open`."""
 
+    _has_member = True
+
     def __init__(
         self,
         member: StoreMember,

@@ -17,7 +17,8 @@ from metadata.host import full_disk
 from metadata.host.background import background
 from metadata.host.blocks import async_block, require_trio
 from metadata.host.bootstrap import ensure_bootstrapped
-from metadata.host.client_connections import StoreConnections, guests_of
+from metadata.host.client_connections import StoreConnections
+from metadata.host.guest_service import guests_of
 from metadata.host.member import LocalStore
 from metadata.host.on_failure import on_trio
 from metadata.host.peers import StorePeers, checked_moves
@@ -27,11 +28,12 @@ from metadata.rpc import Rpc
 from metadata.store import arguments
 from metadata.store.errors import Closed
 from metadata.store.level_marker import StoreLevelMarker
-from metadata.store.member import StoreLimits, StoreMember, checked_limits, member_of
-from metadata.store.membership import check_address
+from metadata.store.member import StoreMember, checked_limits, member_of
+from metadata.store.member_checks import check_address
 from metadata.store.state.machine import ENTRY_BYTES_MAX, GROUP, ReplicatedObjects, StoreMachine
 from metadata.store.state.members import ListedMember
 from metadata.store.tls import Tls
+from metadata.store.values import StoreLimits
 from raftlog.addresses import is_loopback, join, split
 from raftlog.backoff import Backoff
 from raftlog.boundary import PeriodicTask

@@ -6,10 +6,9 @@ from collections.abc import Callable, Mapping
 from typing import TypedDict
 
 from metadata.store.errors import Closed
-from metadata.store.member import StoreLimits
 from metadata.store.state.machine import ReplicatedObjects
 from metadata.store.tls import Tls
-from metadata.store.values import Key
+from metadata.store.values import Key, StoreLimits
 
 
 class OpenOptions(TypedDict, total=False):

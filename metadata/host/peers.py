@@ -13,7 +13,7 @@ from metadata.store.arguments import InvalidOption, wrong_type
 from metadata.store.bootstrap import INTRODUCE, INTRODUCTION, IS_NEEDED, Bootstrapped, New
 from metadata.store.errors import Removed, StoreError
 from metadata.store.member import StoreMember
-from metadata.store.membership import check_address
+from metadata.store.member_checks import check_address
 from metadata.store.operations import Operation, UpdateMember
 from metadata.store.state.members import ListedMember
 from raftlog.addresses import is_address, normal, split

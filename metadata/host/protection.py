@@ -21,10 +21,9 @@ from metadata.input.certificates import read_pem
 from metadata.store import arguments
 from metadata.store.tls import MEMBER_URI, Tls
 from raftlog.errors import Misconfigured, PeerFault
-from raftlog.host.mesh import listed_names
 from raftlog.host.threads import in_thread
 from raftlog.host.tls_context import HTTP_VERSIONS, Pem, TlsContext, TlsOptions, follow_files
-from raftlog.host.tls_session import HANDSHAKE_RECORD, NotTls, TlsSession
+from raftlog.host.tls_session import HANDSHAKE_RECORD, NotTls, TlsSession, listed_names
 from raftlog.host.tls_socket import TlsSocket
 
 

@@ -23,8 +23,7 @@ from metadata.rpc import OnAnswer, RpcAnswer
 from metadata.store.auth.client import ClientAuthentication, Send
 from metadata.store.auth.guests import REFUSED
 from metadata.store.errors import PermissionDenied
-from metadata.store.operations import Range
-from metadata.store.service import WAIT_US
+from metadata.store.operations import WAIT_US, Range
 
 
 def _send_probe(send: Send, on_answer: OnAnswer) -> None:

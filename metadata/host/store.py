@@ -27,7 +27,7 @@ from metadata.host.leaders import ElectedLeaders, leader_of, observe
 from metadata.host.leases import Lease, keep, new_id
 from metadata.host.locks import Held, Leadership, elect, lock
 from metadata.host.releases import Releases
-from metadata.host.snapshots import save_parts
+from metadata.host.snapshot_files import save_parts
 from metadata.host.views import View, view_of
 from metadata.store import arguments
 from metadata.store.errors import (
@@ -38,12 +38,14 @@ from metadata.store.errors import (
     OutcomeUnknown,
     Unavailable,
 )
-from metadata.store.lessor import GONE, LISTED_MAX
 from metadata.store.locks import oldest
-from metadata.store.membership import check_removal
+from metadata.store.member_checks import check_removal
 from metadata.store.operations import (
+    GONE,
     KEY_BYTES_MAX,
     KINDS,
+    LISTED_MAX,
+    MAJORITY_US,
     TTL_SECONDS_MAX,
     AddMember,
     Compact,
@@ -58,7 +60,6 @@ from metadata.store.operations import (
     Txn,
     UpdateMember,
 )
-from metadata.store.stale_snapshots import MAJORITY_US
 from metadata.store.state.machine import refuse_invalid
 from metadata.store.state.rows import Row
 from metadata.store.tls import Tls
@@ -95,6 +96,9 @@ class Store(AuthMethods):
     Any call can also raise Closed, and InvalidRequest for invalid arguments. With users, it can
     raise LoginRequired, LoginFailed and PermissionDenied.
     """
+
+    _has_member = False
+    """Whether a member runs in this process."""
 
     # --- keys
 

@@ -18,7 +18,6 @@ from metadata.host.events import Events
 from metadata.host.futures import SignalSafeFuture
 from metadata.host.green_threads import refuse_green_threads
 from metadata.host.locking import call_soon
-from metadata.host.member import LocalStore
 from metadata.host.releases import outer_caller
 from metadata.host.signals import on_termination
 from metadata.host.statements import Statement
@@ -102,7 +101,7 @@ class StoreThread:
                 return
             async with self._opener() as self.store, trio.open_nursery() as self._nursery:
                 self._scope = self._nursery.cancel_scope
-                if isinstance(self.store, LocalStore):
+                if self.store._has_member:
                     poller.current().wait_directly()
                 await trio.lowlevel.checkpoint_if_cancelled()
                 self.opened.set_result(None)

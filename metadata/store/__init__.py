@@ -8,7 +8,7 @@ A member is a process with a replica of the store.
   `large_answers` sends large results in parts.
 - `auth` has users, roles and permissions, and `metrics` a member's metrics.
 - `bootstrap` decides which member creates a new store, and `membership` applies the replicated list
-  of members.
+  of members. `member_checks` refuses a change of that list before it is requested.
 - `upgrades` raises the feature level, and `level_marker` records it in the data directory.
 - `snapshots` saves a store as a file, and creates a new store from one. `stale_snapshots` saves a
   member that has no majority.

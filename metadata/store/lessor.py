@@ -15,7 +15,7 @@ from heapq import heappop, heappush, nsmallest
 from typing import Any, Final
 
 from metadata.rpc import OnAnswer, Rpc, RpcAnswer
-from metadata.store.operations import Expire
+from metadata.store.operations import GONE, LISTED_MAX, Expire
 from metadata.store.state.leases import unsigned
 from metadata.store.state.machine import StoreMachine, encode_write
 from metadata.store.writes import Writes
@@ -30,8 +30,6 @@ KEEP_ALIVE: Final = "store_keep_alive"
 LEASES: Final = "store_leases"
 LEFT: Final = "store_lease_left"
 LEASE_ID: Final = Int()
-LISTED_MAX: Final = 10_000
-"""One answer lists at most this many leases."""
 TIMEOUT_US: Final = 1_000_000
 RETRY_US: Final = 20_000
 LATE_US: Final = 200_000
@@ -39,7 +37,6 @@ LATE_US: Final = 200_000
 probably paused. Expiry is then postponed by the same time, so that keep-alives which arrived during
 the pause are read first."""
 EXPIRED_AT_ONCE_MAX: Final = 1_000
-GONE: Final = -1
 
 OnLeft = Callable[[int | None], None]
 """Gets a lease's remaining milliseconds, GONE if it does not exist, or None if no leader has

@@ -7,7 +7,7 @@ Answers are callbacks on the event loop's thread. Reads access `machine.keys` di
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from metadata.rpc import Rpc
 from metadata.store import arguments
@@ -36,7 +36,7 @@ from metadata.store.state.machine import StoreMachine, encode_write, refuse_inva
 from metadata.store.state.members import ListedMember
 from metadata.store.state.transactions import visited
 from metadata.store.upgrades import AskSupport, Upgrades, ask_members
-from metadata.store.values import Status
+from metadata.store.values import Status, StoreLimits
 from metadata.store.watchers import StoreWatchers
 from metadata.store.writes import Writes
 from raftlog.boundary import PeriodicTask, boundary_of
@@ -68,22 +68,6 @@ many bytes before writes are refused. This leaves room for writes that arrive wh
 in progress."""
 SAVE_USERS_US: Final = 1_000_000
 """A snapshot is taken this long after a change of users or roles."""
-
-
-class StoreLimits(NamedTuple):
-    """The limits of one member. For the length of the history, the leader's applies to all."""
-
-    history_revisions: int = 10_000
-    """Kept for reads and watches; older ones are compacted."""
-    quota_bytes: int = 1024 * 1024 * 1024
-    """Keys, values, their history, and leases may use this much memory together."""
-    transaction_keys: int = 1_000_000
-    """The ranges of one transaction may contain this many keys. All members pause while they scan
-    those keys."""
-    watches: int = 1_000_000
-    """Clients may have this many watches. Each takes about a kilobyte outside the quota."""
-    pending_bytes: int = 256 * 1024 * 1024
-    """Writes through etcd's API that wait for a majority may have this size together."""
 
 
 def checked_limits(given: object) -> StoreLimits:

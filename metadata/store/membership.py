@@ -7,19 +7,16 @@ addresses from it.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from operator import is_
 from typing import Final
 
 from metadata.store.bootstrap import Bootstrapped
-from metadata.store.errors import Unavailable
-from metadata.store.operations import NEW_ADDRESS, FoundMembers
+from metadata.store.operations import FoundMembers
 from metadata.store.state.machine import StoreMachine, encode_write
 from metadata.store.state.members import ListedMember
 from metadata.store.values import MemberStatus
 from metadata.store.writes import Writes
-from raftlog.addresses import InvalidAddress, normal
-from raftlog.cbor_schema import SchemaError, shown
 from raftlog.core import members_of, voters_of
 from raftlog.engine import MachineReplica
 from raftlog.engine.reconfiguration import Reconfiguration
@@ -28,23 +25,6 @@ from raftlog.seams import Reactor
 from raftlog.types import Configuration, ReplicaId
 
 EMPTY: Final = Configuration(())
-
-
-def check_address(address: str) -> None:
-    """Raise InvalidAddress unless the address is valid for a new member."""
-    try:
-        NEW_ADDRESS.unpack(normal(address))
-    except SchemaError as error:
-        raise InvalidAddress(f"{shown(address)} is not an address: {error.reason}") from None
-
-
-def check_removal(members: Iterable[MemberStatus], gone: MemberStatus) -> None:
-    """Raise Unavailable if the remaining voters would have no reachable majority without `gone`."""
-    others = [member.reachable for member in members if member.votes and member != gone]
-    if gone.votes and 2 * sum(others) <= len(others):
-        raise Unavailable(
-            f"without {gone.address} there would be no majority: start other members first"
-        )
 
 
 class StoreMembership:

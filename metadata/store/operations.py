@@ -54,6 +54,15 @@ LEVEL_1_KEY_BYTES, LEVEL_1_VALUE_BYTES, LEVEL_1_PARTS, LEVEL_1_NESTED = 64 * 102
 TTL_SECONDS_MAX: Final = 9_000_000_000
 SHOWN_BYTES_MAX: Final = 80
 ADDRESS_CHARACTERS_MAX: Final = 300
+MAJORITY_US: Final = 3_000_000
+"""A caller who accepts a stale snapshot waits this long for a majority. An election takes far
+less."""
+LISTED_MAX: Final = 10_000
+"""One answer lists at most this many leases."""
+GONE: Final = -1
+"""The remaining time of a lease that does not exist."""
+WAIT_US: Final = 30_000_000
+"""A client's request waits at most this long for a majority."""
 
 EQUAL, GREATER, LESS, NOT_EQUAL = range(4)
 

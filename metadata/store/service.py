@@ -63,6 +63,7 @@ from metadata.store.member import StoreMember
 from metadata.store.operations import (
     INTERNAL,
     KEY_BYTES_MAX,
+    WAIT_US,
     JoinMember,
     OpenSession,
     Range,
@@ -85,8 +86,6 @@ from raftlog.time_slices import TimeSlices
 from raftlog.types import ReplicaId
 
 POLL_US: Final = 5_000_000
-WAIT_US: Final = 30_000_000
-"""A client's request waits at most this long for a majority."""
 ANSWER_BYTES_MAX: Final = 4 * 1024 * 1024
 ROWS_MAX: Final = 10_000
 """A read returns at most this many keys, and about ANSWER_BYTES_MAX bytes, to a client that does

@@ -14,13 +14,15 @@ from collections.abc import Iterable, Iterator
 from itertools import groupby
 from operator import itemgetter
 from struct import Struct
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from metadata.store.state.machine import StoreMachine, changes_auth
-from raftlog.disk.segment_log import SegmentLog
-from raftlog.engine import MachineReplica
 from raftlog.errors import CannotSave, CorruptLog, GroupOffline
 from raftlog.types import ZERO_POSITION, Entry, EntryKind
+
+if TYPE_CHECKING:
+    from raftlog.disk.segment_log import SegmentLog
+    from raftlog.engine import MachineReplica
 
 STALE: Final = b"\xff\xff\xff\xffstale\n"
 """A stale snapshot begins with this marker. No other snapshot can, because its first part would
@@ -29,9 +31,6 @@ WARNING: Final = (
     "the snapshot may be stale: no majority has confirmed it. It may lack the latest acknowledged "
     "writes, and have some that were never acknowledged"
 )
-MAJORITY_US: Final = 3_000_000
-"""A caller who accepts a stale snapshot waits this long for a majority. An election takes far
-less."""
 PART_BYTES: Final = 512 * 1024
 _CHUNK, _ENTRY = range(2)
 _FRAME: Final = Struct(">BI")

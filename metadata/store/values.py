@@ -257,3 +257,19 @@ def span(
 def key_values(found: Iterable[Row]) -> list[KeyValue]:
     """Convert rows to KeyValue."""
     return [KeyValue(*row) for row in found]
+
+
+class StoreLimits(NamedTuple):
+    """The limits of one member. For the length of the history, the leader's applies to all."""
+
+    history_revisions: int = 10_000
+    """Kept for reads and watches; older ones are compacted."""
+    quota_bytes: int = 1024 * 1024 * 1024
+    """Keys, values, their history, and leases may use this much memory together."""
+    transaction_keys: int = 1_000_000
+    """The ranges of one transaction may contain this many keys. All members pause while they scan
+    those keys."""
+    watches: int = 1_000_000
+    """Clients may have this many watches. Each takes about a kilobyte outside the quota."""
+    pending_bytes: int = 256 * 1024 * 1024
+    """Writes through etcd's API that wait for a majority may have this size together."""

@@ -30,7 +30,7 @@ from metadata.store.arguments import (
     wait_s,
     wrong_type,
 )
-from metadata.store.membership import check_address
+from metadata.store.member_checks import check_address
 from metadata.store.values import MemberStatus
 from metadata.syncobj import state_file
 from metadata.syncobj.host import MemberLocation, OnDone, SyncObjHost, tell

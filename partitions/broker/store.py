@@ -131,9 +131,10 @@ class BrokerStore:
     def _ensure_member(self) -> StoreMember:
         if self.member is not None:
             return self.member
-        from metadata.store.member import StoreLimits, member_of
+        from metadata.store.member import member_of
         from metadata.store.state.machine import ENTRY_BYTES_MAX, StoreMachine
         from metadata.store.upgrades import OnSupport, Support
+        from metadata.store.values import StoreLimits
 
         def ask_support(on_support: OnSupport) -> None:
             level = 2 if self._metadata.image.feature_level >= STORE_MEMBERS else 1

@@ -23,11 +23,16 @@ combines them for applications that embed raftlog and replicate a state machine
 
 from __future__ import annotations
 
-from raftlog.host.limited_log import Complaints
-from raftlog.host.mesh import Mesh, PeerAddress
-from raftlog.host.reactor import TrioReactor
-from raftlog.host.service import RaftHost, Replicated, format_directory, format_quorum
-from raftlog.host.stream import Stream
+from typing import TYPE_CHECKING
+
+from raftlog.lazy_exports import from_modules
+
+if TYPE_CHECKING:
+    from raftlog.host.limited_log import Complaints
+    from raftlog.host.mesh import Mesh, PeerAddress
+    from raftlog.host.reactor import TrioReactor
+    from raftlog.host.service import RaftHost, Replicated, format_directory, format_quorum
+    from raftlog.host.stream import Stream
 
 __all__ = [
     "Complaints",
@@ -40,3 +45,8 @@ __all__ = [
     "format_directory",
     "format_quorum",
 ]
+
+if not TYPE_CHECKING:
+    __getattr__ = from_modules(
+        __name__, "limited_log reactor stream mesh service", frozenset(__all__)
+    )

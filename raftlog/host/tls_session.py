@@ -227,3 +227,9 @@ def explain(error: ssl.SSLError) -> str:
         return f"its certificate is refused: {error.verify_message}{advice}"
     reason = error.reason or str(error)
     return _REASONS.get(reason, f"the TLS handshake failed: {reason.replace('_', ' ').lower()}")
+
+
+def listed_names(session: TlsSession) -> str:
+    """Format the subject alternative names of the other side's certificate for an error message."""
+    names = [f"{kind}:{name}" for kind, name in session.alternative_names()]
+    return ", ".join(names) or "no alternative name"

@@ -142,6 +142,23 @@ def test_admin_commands_start_without_the_brokers_tables_and_codecs(subject: str
     assert subprocess.check_output([sys.executable, "-c", script], text=True).split() == []
 
 
+def test_a_history_is_analyzed_without_the_faults_and_the_systems(tmp_path) -> None:
+    (tmp_path / "history.json").write_text(
+        '[{"type": "invoke", "f": "write", "process": 0, "value": 1},'
+        '{"type": "ok", "f": "write", "process": 0, "value": 1}]'
+    )
+    script = (
+        "import sys; from cli.main import main; main();"
+        "print('imported:', *sorted({'jepsen.faults', 'jepsen.systems'} & set(sys.modules)))"
+    )
+    words = ["jepsen", "analyze", "history.json", "--workload", "register"]
+    output = subprocess.check_output(
+        [sys.executable, "-c", script, *words], cwd=tmp_path, text=True
+    )
+    assert "report.html" in output
+    assert output.splitlines()[-1] == "imported:"
+
+
 def test_a_broker_starts_without_the_store_and_the_forced_recoveries() -> None:
     script = (
         "import sys, partitions.server.host.process;"

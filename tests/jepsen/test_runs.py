@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from jepsen import runs, workers
+from jepsen import run_directories, runs, workers
 from jepsen.clients.client import Client, Unsuitable
 from jepsen.faults import inconclusive
 from jepsen.histories.files import Recorder
@@ -41,13 +41,13 @@ def test_a_run_leaves_its_results(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     assert (verdict.valid, verdict.doubts()) == (None, [inconclusive.NONE_INJECTED])
     assert verdict.figures.keys() >= {"operations", "availability"}
     assert shown[0].ended[OK]
-    results = runs.read_results(directory)
+    results = run_directories.read_results(directory)
     assert (results["seed"], results["faults"], results["ended"]) == (1, ["kill:one"], True)
     assert results["verdict"]["valid"] is None
     writers, readers = [1, 2, 3, 1, 2], [1, 2, 3]
     assert sorted(results["client_nodes"]) == sorted(writers * 2 + readers)
     assert (results["clients"], results["clients_given"]) == (5, False)
-    again = runs.judge(runs.history_of(directory), "register")
+    again = runs.judge(run_directories.history_of(directory), "register")
     runs.add_stored(again, results)
     assert again == verdict
 
@@ -105,7 +105,7 @@ def test_a_run_says_which_links_it_had(tmp_path: Path, monkeypatch: pytest.Monke
         "namespaces"
         in runs.make(asked, directory, lambda _: None).figures["not injectable"]["loss"]
     )
-    assert runs.read_results(directory)["links"] == "proxies"
+    assert run_directories.read_results(directory)["links"] == "proxies"
 
 
 def test_links_that_cannot_be_set_up_are_refused_only_if_a_fault_needs_them(tmp_path, monkeypatch):
@@ -153,31 +153,34 @@ def test_the_latest_run_is_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     directories = [runs.new_directory(store, OPTIONS) for _ in range(3)]
     for directory in directories:
         runs.write_results(directory, OPTIONS, None)
-    assert list(runs.runs(store)) == directories
-    for latest in (store / runs.LATEST, store / "memory-register" / runs.LATEST):
+    assert list(run_directories.runs(store)) == directories
+    for latest in (
+        store / run_directories.LATEST,
+        store / "memory-register" / run_directories.LATEST,
+    ):
         assert latest.resolve(strict=True) == directories[-1].resolve()
 
 
 def test_a_run_that_was_killed_is_judged_by_what_it_left(tmp_path: Path) -> None:
     directory = runs.new_directory(tmp_path, OPTIONS)
     runs.write_results(directory, OPTIONS, None)
-    with Recorder(directory / runs.HISTORY) as history:
+    with Recorder(directory / run_directories.HISTORY) as history:
         history.append(Op(INVOKE, 0, "read", [1, None]))
         history.append(Op(OK, 0, "read", [1, 7]))
         history.append(Op(INVOKE, 0, "read", [1, None]))
-    results = runs.read_results(directory)
+    results = run_directories.read_results(directory)
     assert (results["ended"], results["verdict"]) == (False, None)
-    assert runs.judge(runs.history_of(directory), results["workload"]).anomalies.keys() == {
-        "nonlinearizable"
-    }
+    assert runs.judge(
+        run_directories.history_of(directory), results["workload"]
+    ).anomalies.keys() == {"nonlinearizable"}
 
 
 @pytest.mark.parametrize("document", [None, "{", "[]", json.dumps({"workload": "other"})])
 def test_other_directories_are_no_runs(tmp_path: Path, document: str | None) -> None:
     if document is not None:
-        (tmp_path / runs.RESULTS).write_text(document)
+        (tmp_path / run_directories.RESULTS).write_text(document)
     with pytest.raises(Unsuitable, match="is not the directory of a run"):
-        runs.read_results(tmp_path)
+        run_directories.read_results(tmp_path)
 
 
 def test_a_system_that_does_not_start_is_stopped(

@@ -35,3 +35,12 @@ def test_the_store_needs_no_kafka() -> None:
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert done.stdout.strip() == "[]"
+
+
+def test_a_client_loads_neither_the_engine_nor_the_write_ahead_log() -> None:
+    heavy = ["raftlog.engine.engine", "raftlog.core", "raftlog.wal", "metadata.store.member"]
+    code = (
+        "import sys; from quorate.store import StoreLimits, aio, blocking, connect; "
+        f"print([name for name in {heavy} if name in sys.modules])"
+    )
+    assert subprocess.check_output([sys.executable, "-c", code], text=True).strip() == "[]"

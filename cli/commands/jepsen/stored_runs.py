@@ -101,7 +101,7 @@ def analyze(
 def _judge(
     path: Path, stored: dict[str, Any], options: AnalysisOptions, edn: Path | None
 ) -> tuple[Completed, Verdict]:
-    from jepsen import analysis
+    from jepsen import analysis, run_directories
     from jepsen.clients.client import Unsuitable
     from jepsen.histories import files
     from jepsen.histories.edn import write
@@ -111,7 +111,7 @@ def _judge(
         from jepsen import runs  # takes a second, which a file does not wait for
     try:
         _progress("checking the history", path)
-        history = runs.history_of(path) if stored else files.read(path)
+        history = run_directories.history_of(path) if stored else files.read(path)
         if edn is not None:
             write(edn, history)
         found = Completed(history) if stored else completed(history)
@@ -139,9 +139,9 @@ def _progress(step: str, path: Path) -> None:
 
 
 def _stored(directory: Path, workload: str | None) -> dict[str, Any]:
-    from jepsen import runs
+    from jepsen import run_directories
 
-    results = runs.read_results(directory)
+    results = run_directories.read_results(directory)
     if "file" in results:
         raise click.UsageError(f"{directory} has only a report; its history is {results['file']}.")
     if workload not in (None, recorded := results["workload"]):
@@ -161,12 +161,12 @@ def _options(workload: str | None, model: str | None, initial: Any) -> AnalysisO
 
 
 def _listed(directory: Path) -> dict[str, Any]:
-    from jepsen import runs
+    from jepsen import run_directories
     from jepsen.clients.client import Unsuitable
     from jepsen.reports.outcomes import word
 
     try:
-        results = runs.read_results(directory)
+        results = run_directories.read_results(directory)
     except Unsuitable:
         return {"run": str(directory), "verdict": "its results cannot be read"}
     return {
@@ -182,9 +182,9 @@ def _listed(directory: Path) -> dict[str, Any]:
 @output_option
 def list_(store: Path, output: str) -> None:
     """List the stored runs, the oldest first."""
-    from jepsen import runs
+    from jepsen import run_directories
 
-    rows = [_listed(directory) for directory in runs.runs(store)]
+    rows = [_listed(directory) for directory in run_directories.runs(store)]
     columns = {"run": "RUN", "seed": "SEED", "faults": "FAULTS", "verdict": "VERDICT"}
     emit_rows(output, rows, columns)
 

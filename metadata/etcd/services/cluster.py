@@ -23,7 +23,7 @@ from metadata.etcd.messages import (
 )
 from metadata.etcd.services.backend import EtcdBackend, Rejected, attempt
 from metadata.store.errors import InvalidRequest, Unavailable
-from metadata.store.membership import check_removal
+from metadata.store.member_checks import check_removal
 from metadata.store.operations import AddMember, RemoveMember, UpdateMember
 from metadata.store.state.machine import refuse_invalid
 from metadata.store.state.members import ListedMember

@@ -19,8 +19,8 @@ from metadata.etcd.messages import (
 from metadata.etcd.pieces import Large, Mapped
 from metadata.etcd.services.backend import REQUEST_US, EtcdBackend, Rejected, attempt
 from metadata.etcd.services.sending import reply_in_pieces
-from metadata.store.lessor import GONE, OnLeft
-from metadata.store.operations import TTL_SECONDS_MAX, Grant, Revoke
+from metadata.store.lessor import OnLeft
+from metadata.store.operations import GONE, TTL_SECONDS_MAX, Grant, Revoke
 
 TTL_SECONDS_MIN: Final = 2
 """A shorter TTL is raised to this, as in etcd: the lease could expire during an election."""

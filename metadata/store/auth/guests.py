@@ -7,16 +7,18 @@ when a request is refused with LoginRequired, and then send that request again.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from metadata.rpc import Handler, OnAnswer, RpcAnswer
 from metadata.store import errors
 from metadata.store.auth.changes import RequestUser
 from metadata.store.auth.permissions import RequiredAccess
 from metadata.store.errors import Refused, StoreError
-from metadata.store.member import StoreMember
 from raftlog.errors import PeerFault
 from raftlog.types import ReplicaId
+
+if TYPE_CHECKING:
+    from metadata.store.member import StoreMember
 
 REFUSED: Final = "REFUSED"
 UNAVAILABLE: Final = "UNAVAILABLE"

@@ -57,10 +57,8 @@ async def serve_store(
     store.machine.on_allocated = Heap().tidy
     async with trio.open_nursery() as nursery:
         if own is not None:
-            from metadata.host.client_connections import (  # most brokers need none of this
-                guests_of,
-                serve_guests,
-            )
+            from metadata.host.client_connections import serve_guests
+            from metadata.host.guest_service import guests_of  # most brokers need none of this
             from metadata.host.protection import Protection
 
             secret = settings.optional_text("store.secret") or ""

@@ -2,9 +2,10 @@ from __future__ import annotations
 
 import pytest
 
-from jepsen.faults import FAULTS, words
+from jepsen import fault_words as words
+from jepsen.fault_words import described, of_row
+from jepsen.faults import FAULTS
 from jepsen.faults.network import SHAPES
-from jepsen.faults.words import described, of_row
 
 
 @pytest.mark.parametrize(

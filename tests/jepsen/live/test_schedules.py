@@ -16,10 +16,11 @@ from cli.commands.jepsen.run import run as run_command
 from jepsen import deadlines, runs
 from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Unsuitable
+from jepsen.fault_words import DEFAULT_FAULTS
 from jepsen.faults import inconclusive
 from jepsen.faults.evidence import Evidence
 from jepsen.faults.network import between
-from jepsen.faults.schedule import DEFAULT_FAULTS, FaultSet
+from jepsen.faults.schedule import FaultSet
 from jepsen.histories.operation import NEMESIS
 from jepsen.links.kinds import KINDS
 from jepsen.links.links import CLIENT as CLIENT_NODE

@@ -8,7 +8,7 @@ from threading import Thread
 
 import pytest
 
-from jepsen import runs
+from jepsen import run_directories, runs
 from jepsen.checkers.verdict import Verdict
 from jepsen.live.runner import LivePlan
 from jepsen.report_server import ReportServer
@@ -49,8 +49,8 @@ def get(connection: HTTPConnection, path: str) -> tuple[int, str]:
 def test_the_table_leads_to_the_reports(connection: HTTPConnection, store: Path) -> None:
     status, table = get(connection, "/")
     assert status == 200
-    for directory, said in zip(runs.runs(store), ("INVALID", "unfinished"), strict=True):
-        path = directory.relative_to(store) / runs.REPORT
+    for directory, said in zip(run_directories.runs(store), ("INVALID", "unfinished"), strict=True):
+        path = directory.relative_to(store) / run_directories.REPORT
         assert said in table
         assert f'href="{path}"' in table
         assert said in get(connection, f"/{path}")[1]

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from jepsen import runs
+from jepsen import run_directories
 from jepsen.live.fixture_store import store_cluster
 from raftlog import launcher
 from tests.metadata.host.test_holders import WAYS
@@ -29,7 +29,7 @@ def test_locks_hold_under_partitions(api, role, tmp_path):
     )
     done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert runs.read_results(tmp_path / runs.LATEST)["verdict"]["valid"]
+    assert run_directories.read_results(tmp_path / run_directories.LATEST)["verdict"]["valid"]
 
 
 @pytest.mark.guard

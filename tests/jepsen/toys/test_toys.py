@@ -6,7 +6,7 @@ from collections import defaultdict
 
 import pytest
 
-from jepsen.faults.schedule import DEFAULT_FAULTS
+from jepsen.fault_words import DEFAULT_FAULTS
 from jepsen.histories.operation import INVOKE
 from jepsen.live import not_tried
 from jepsen.live.not_tried import NOT_TRIED

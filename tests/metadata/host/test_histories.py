@@ -16,8 +16,8 @@ import trio
 
 from metadata.host.member import LocalStore
 from metadata.host.store import Store
-from metadata.store.member import StoreLimits
 from metadata.store.state.rows import VERSION
+from metadata.store.values import StoreLimits
 from metadata.store.watchers import Changes, StoreWatchers, Watcher
 from tests.metadata.host import virtual
 from tests.metadata.host.programs import HOLD_S, TTL_S, Programs

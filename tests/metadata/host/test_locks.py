@@ -15,7 +15,7 @@ import trio
 import metadata.blocking
 from metadata.host.client import connect
 from metadata.store.errors import InvalidRequest, LeaseLost, Locked
-from metadata.store.member import StoreLimits
+from metadata.store.values import StoreLimits
 from tests.metadata.host import virtual
 from tests.metadata.host.holders import holders
 from tests.metadata.host.processes import OPEN, members

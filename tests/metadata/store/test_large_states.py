@@ -8,7 +8,6 @@ from random import Random
 import pytest
 
 from metadata.store.errors import NoSpace, TooLarge
-from metadata.store.member import StoreLimits
 from metadata.store.operations import (
     EQUAL,
     Compare,
@@ -24,6 +23,7 @@ from metadata.store.state import index, keyspace, machine, ranges, versions
 from metadata.store.state.keyspace import Keyspace
 from metadata.store.state.rows import KEY, MODIFIED, VALUE, VERSION
 from metadata.store.state.transactions import read
+from metadata.store.values import StoreLimits
 from raftlog.engine import snapshot_transfer, stepwise
 from tests.metadata.store.virtual import GROUP, VirtualStore
 from tests.own_process import in_own_process

@@ -9,11 +9,11 @@ import pytest
 from metadata.rpc import RpcAnswer
 from metadata.store import member as module
 from metadata.store.errors import LeaseNotFound, NoSpace
-from metadata.store.lessor import GONE
-from metadata.store.member import HISTORY_MIN, StoreLimits, StoreMember
-from metadata.store.operations import Delete, Grant, Put, Range, Txn
+from metadata.store.member import HISTORY_MIN, StoreMember
+from metadata.store.operations import GONE, Delete, Grant, Put, Range, Txn
 from metadata.store.reads import POSITION, TIMEOUT_US
 from metadata.store.state.keyspace import Keyspace
+from metadata.store.values import StoreLimits
 from metadata.store.writes import CROWDED_US, CROWDED_WRITES
 from raftlog.engine import Outcome
 from raftlog.errors import Overloaded

@@ -8,11 +8,12 @@ from typing import Any
 
 from metadata.rpc import Rpc
 from metadata.store.errors import StoreError
-from metadata.store.member import StoreLimits, StoreMember
+from metadata.store.member import StoreMember
 from metadata.store.operations import Operation, Range
 from metadata.store.state.machine import StoreMachine
 from metadata.store.state.members import ListedMember
 from metadata.store.state.transactions import read
+from metadata.store.values import StoreLimits
 from raftlog.testing import VirtualService
 from raftlog.types import ReplicaId
 

@@ -9,10 +9,11 @@ import pytest
 
 from metadata.quorum.groups import STORE_GROUP
 from metadata.store.errors import Compacted, NoSpace, StoreError
-from metadata.store.member import StoreLimits, StoreMember
+from metadata.store.member import StoreMember
 from metadata.store.operations import Delete, Grant, Operation, Put
 from metadata.store.snapshots import GAP
 from metadata.store.state.untrusted import restored
+from metadata.store.values import StoreLimits
 from metadata.store.writes import Writes
 from partitions import recover
 from partitions.testing import SimCluster

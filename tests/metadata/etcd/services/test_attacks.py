@@ -10,7 +10,7 @@ from metadata.etcd import errors
 from metadata.etcd.call import OK, GrpcStatus
 from metadata.etcd.messages import WatchCreateRequest
 from metadata.etcd.services import watches
-from metadata.store.member import StoreLimits
+from metadata.store.values import StoreLimits
 from tests.metadata.etcd.services.client import EtcdClient, VirtualCall
 from tests.metadata.store.virtual import VirtualStore
 

@@ -6,7 +6,7 @@ import pytest
 
 from metadata.etcd import errors
 from metadata.store.auth.changes import AuthErrorReason
-from metadata.store.member import StoreLimits
+from metadata.store.values import StoreLimits
 from tests.metadata.etcd.services.client import EtcdClient
 from tests.metadata.store.virtual import VirtualStore
 

@@ -15,9 +15,9 @@ from metadata.etcd.messages import (
     WatchProgressRequest,
 )
 from metadata.etcd.services import watches
-from metadata.store.member import StoreLimits
 from metadata.store.state.keyspace import Keyspace
 from metadata.store.state.past_deletions import PREFIXES_MAX, PastDeletions
+from metadata.store.values import StoreLimits
 from tests.metadata.etcd.services.client import EtcdClient, VirtualCall
 from tests.metadata.store.virtual import VirtualStore
 

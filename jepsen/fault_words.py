@@ -1,14 +1,23 @@
-"""Describes a fault in words, given its name and the targets that a history records."""
+"""The names of faults, and their descriptions for people. A report needs these, and not the faults
+themselves, which import the systems under test."""
 
 from __future__ import annotations
 
 from ast import literal_eval
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
-from jepsen.faults.targets import GROUPS
-
+DEFAULT_FAULTS: Final = ("kill", "pause", "partition", "slow", "loss")
+"""The default of `--nemesis`."""
+GROUPS: Final[dict[str, Callable[[int], int]]] = {
+    "one": lambda nodes: 1,
+    "minority": lambda nodes: max(1, (nodes - 1) // 2),
+    "majority": lambda nodes: nodes // 2 + 1,
+    "all": lambda nodes: nodes,
+}
+"""Maps each variant of a node fault, as in `kill:minority`, to a function that computes from the
+cluster's size how many nodes it affects."""
 OF_NODES: Final = {
     "kill": "killed",
     "pause": "paused",

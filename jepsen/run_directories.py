@@ -1,0 +1,59 @@
+"""Creates, lists and reads the directories of stored runs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any, Final
+
+from jepsen.clients.client import Unsuitable
+from jepsen.histories import files
+from jepsen.histories.operation import Op
+from metadata.input.files import REPORT as REPORT_KIND
+from metadata.input.files import InvalidFile, read_json
+
+HISTORY: Final = "history.jsonl"
+NEEDED: Final = {"workload", "system", "faults", "seed", "ended", "verdict"}
+"""A test run's `results.json` must have these fields, or it is refused as invalid."""
+RESULTS: Final = "results.json"
+REPORT: Final = "report.html"
+LATEST: Final = "latest"
+
+
+def directory_in(store: Path, name: str, *, is_latest: bool = True) -> Path:
+    """Create and return the directory `store/name/TIME` for a new run, and point the link
+    `store/name/latest` to it. With `is_latest`, `store/latest` points to it too."""
+    parent = store / name.replace(":", ".")
+    directory = parent / datetime.now(UTC).strftime("%Y%m%dT%H%M%S.%f")
+    directory.mkdir(parents=True)
+    for link in (parent / LATEST, store / LATEST) if is_latest else (parent / LATEST,):
+        link.unlink(missing_ok=True)
+        link.symlink_to(directory.relative_to(link.parent))
+    return directory
+
+
+def history_of(path: Path) -> Iterable[Op]:
+    """Open the history in a run's directory or in a file. Each iteration reads the file again.
+
+    Raise ValueError if the file is invalid.
+    """
+    return files.read(path / HISTORY if path.is_dir() else path)
+
+
+def read_results(directory: Path) -> dict[str, Any]:
+    """Read the results that `runs.write_results` wrote. Raise Unsuitable if they are missing or
+    invalid."""
+    try:
+        document = read_json(directory / RESULTS, REPORT_KIND)
+        if isinstance(document, dict) and document.keys() >= NEEDED:
+            return document
+    except InvalidFile as error:
+        raise Unsuitable(f"{directory} is not the directory of a run: {error}") from error
+    raise Unsuitable(f"{directory} is not the directory of a run")
+
+
+def runs(store: Path) -> Iterator[Path]:
+    """Iterate over the directories of all stored runs, the oldest first."""
+    found = [path.parent for path in store.glob(f"*/*/{RESULTS}") if not path.parent.is_symlink()]
+    return iter(sorted(found, key=lambda path: path.name))
