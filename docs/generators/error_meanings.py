@@ -50,9 +50,9 @@ MEANINGS: dict[ErrorCode, Meaning] = {
         "Wait. If it persists, `quorate cluster status` names the missing brokers.",
     ),
     ErrorCode.NOT_LEADER_OR_FOLLOWER: Meaning(
-        "Another broker leads the partition. If the leadership was lost before a batch was "
-        "committed, the batch may or may not be written.",
-        _CLIENT + " Idempotent producers write no duplicates.",
+        "Another broker leads the partition. If the leadership was lost before an idempotent "
+        "producer's batch was committed, the batch may or may not be written.",
+        _CLIENT + " A retry writes no duplicate.",
     ),
     ErrorCode.UNSUPPORTED_SASL_MECHANISM: Meaning(
         "The listener does not have the `sasl.mechanism` of the client; or a SCRAM credential for "
@@ -68,8 +68,8 @@ MEANINGS: dict[ErrorCode, Meaning] = {
         "The broker's log has the reason: `login failed`.",
     ),
     ErrorCode.REQUEST_TIMED_OUT: Meaning(
-        "Not completed within the request's timeout, or the leader has too many uncommitted "
-        "records. The request may still take effect.",
+        "Not completed within the request's timeout or before the leader changed, or the leader "
+        "has too many uncommitted records. The request may still take effect.",
         "Check that a majority of the replicas is up and that their disks keep up.",
     ),
     ErrorCode.MESSAGE_TOO_LARGE: Meaning(

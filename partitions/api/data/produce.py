@@ -104,11 +104,25 @@ class _Unfinished:
         try:
             if outcome.error is not ErrorCode.NONE:
                 produce.note_refused(topic.name, self._answer.index, self._header, outcome.error)
+                if self._header.base_sequence < 0:
+                    outcome = _without_idempotence(outcome)
             if not produce.done:
                 produce.fill(topic, self._answer, outcome, self._size)
                 produce.arrived()
         except Exception as error:
             produce.fault(error)
+
+
+def _without_idempotence(outcome: AppendOutcome) -> AppendOutcome:
+    """Return the outcome to report for an appended batch that a retry could duplicate.
+
+    librdkafka takes NOT_LEADER_OR_FOLLOWER to mean that nothing was stored, and sends the batch
+    again even with `retries=0`. The next leader may still commit the first copy.
+    """
+    if outcome.error is not ErrorCode.NOT_LEADER_OR_FOLLOWER:
+        return outcome
+    text = "the leader changed before the commit; the batch may still become visible"
+    return outcome._replace(error=ErrorCode.REQUEST_TIMED_OUT, message=text)
 
 
 class _Deferred:

@@ -35,6 +35,12 @@ def only(response: Any) -> Any:
     return part
 
 
+def idempotent():
+    records = [Record(0, 1000, None, b"v", ())]
+    options = {"producer_id": 1, "producer_epoch": 0, "base_sequence": 0}
+    return bytes(build_batch(records, base_timestamp=1000, **options))
+
+
 def transactional() -> bytes:
     """A valid batch that is part of a transaction."""
     options: dict[str, Any] = {"producer_id": 1, "producer_epoch": 0, "base_sequence": 0}
@@ -277,7 +283,7 @@ def test_a_refusal_waits_for_the_successors_name(services: FakeServices, version
 def test_a_refusal_waits_for_so_long_and_names_nobody(services: FakeServices) -> None:
     (replica,) = services.add_topic("t")
     client = Client(services)
-    client.send(0, 10, produce(("t", 0, batch())))
+    client.send(0, 10, produce(("t", 0, idempotent())))
     replica.lose()
     services.reactor.advance(SUCCESSOR_WAIT_US - 1)
     assert client.receive() == []
@@ -307,9 +313,18 @@ def test_a_fenced_leader_is_not_named(services: FakeServices) -> None:
     assert list(body.node_endpoints) == []
 
 
-def test_leadership_lost_while_waiting(services: FakeServices, replica: FakeReplica) -> None:
+def test_a_batch_that_may_be_stored_is_not_called_refused(services, replica):
+    """librdkafka sends a refused batch again even with retries=0, which would store it twice."""
     client = Client(services)
     client.send(0, 10, produce(("t", 0, batch())))
+    replica.lose()
+    ((_, body),) = client.receive()
+    assert only(body).error_code == ErrorCode.REQUEST_TIMED_OUT
+
+
+def test_leadership_lost_while_waiting(services: FakeServices, replica: FakeReplica) -> None:
+    client = Client(services)
+    client.send(0, 10, produce(("t", 0, idempotent())))
     services.lead(replica.group, 6, 2)
     replica.lose()
     ((_, body),) = client.receive()
