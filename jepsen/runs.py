@@ -24,6 +24,7 @@ from jepsen.checkers.transactions.isolation import MODELS
 from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Unsuitable
 from jepsen.deadlines import CRASH, INTERRUPTED, Overdue, in_main_thread
+from jepsen.disks.volumes import Volumes
 from jepsen.faults import evidence, inconclusive, kind_of, prepare
 from jepsen.faults.clients import CLIENT_FAULTS, NOT_SEPARATE
 from jepsen.histories import files
@@ -54,7 +55,7 @@ from jepsen.systems.processes import Processes
 from jepsen.systems.quorate import Quorate
 from jepsen.systems.quorate_nodes import QuorateNodes
 from jepsen.systems.system import NODES, System
-from jepsen.user_errors import check_system, explained, failover_of, new_workload
+from jepsen.user_errors import check_system, explained, failover_of, is_built_in, new_workload
 from jepsen.workloads import WORKLOADS, judging
 from jepsen.workloads.workload import Workload
 
@@ -65,6 +66,7 @@ of each kind that the cluster accepted and that had something to do."""
 LEFT_BEHIND: Final = "left behind"
 STOP_FAILED: Final = "stop failed"
 NO_UDP: Final = "the proxies carry no UDP: if the nodes need it, use --links namespaces"
+ONLY_BY_NAME: Final = "it mounts this system's data directories, so --nemesis has to name it"
 OF_THE_RUN: Final = (
     STOP_FAILED,
     LEFT_BEHIND,
@@ -327,6 +329,7 @@ def injectable(
     limit_s = start_limit_s(plan.start_timeout_s)
     reasons = {
         name: _refusal(type(system), name)
+        or (ONLY_BY_NAME if name == "power" and _volumes(system) and not plan.are_named else "")
         or in_main_thread(f"call to prepare {name}", limit_s, partial(prepare, name, system))
         for name in plan.faults
     }
@@ -337,6 +340,11 @@ def injectable(
         reasons |= dict.fromkeys(CLIENT_FAULTS.intersection(reasons), NOT_SEPARATE)
     left_out = {name: reason for name, reason in reasons.items() if reason}
     return replace(plan, faults=[name for name in plan.faults if name not in left_out]), left_out
+
+
+def _volumes(system: System) -> Volumes | None:
+    """Return the volumes that the system needs for the fault `power`, if it needs any."""
+    return system.disks.volumes if isinstance(system, Processes) else None
 
 
 def _run(
@@ -377,6 +385,8 @@ def _run(
         raise
     finally:
         stop_failure = calls.stop(save_verdict)
+        if volumes := _volumes(system):
+            volumes.close()
         if left_behind := list(getattr(system, "left_behind", ())):
             log.warning("left behind: %s", "; ".join(left_behind))
     if stop_failure:
@@ -399,6 +409,8 @@ def _observe(
     ends there: it can still show anomalies, but is not valid."""
     plan, left_out = injectable(plan, system, workload)
     _start(system, calls)
+    if volumes := _volumes(system):
+        volumes.sync()
     untested = []
     with files.Recorder(directory / HISTORY) as history:
         run = LiveRun(plan, system, workload, history.append, directory, calls)
@@ -422,6 +434,8 @@ def _observe(
     owns_network = has_network(plan, system) and not _refusal(type(system), "partition")
     if owns_network and "partition" in left_out:
         untested.append(inconclusive.CANNOT_PARTITION)
+    if volumes and volumes.are_unused:
+        untested.append(inconclusive.NO_DATA.text(is_built_in=is_built_in(system)))
     if untested:
         seen[inconclusive.UNTESTED] = untested
     if isinstance(system, Quorate) and system.tiered:

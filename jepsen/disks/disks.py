@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from jepsen.disks.disk import NodeDisk
+from jepsen.disks.volumes import Volumes
 
 
 class Disks:
@@ -17,6 +18,8 @@ class Disks:
     def __init__(self, directory: Path, nodes: Sequence[int], reason: str = "") -> None:
         """`reason` says why disk faults are impossible for this system; it is empty if they are
         possible."""
+        self.volumes: Volumes | None = None
+        """The means of a power loss for a system that cannot have the other disk faults."""
         self._directory = directory
         self._nodes = nodes
         self._reason = reason
@@ -53,6 +56,8 @@ class Disks:
 
     def erase(self, node: int) -> None:
         """Delete the node's files. It must not be running."""
+        if self.volumes is not None:
+            self.volumes.erase(node)
         shutil.rmtree(self._directory / str(node), ignore_errors=True)
         self.erased[node] += 1
         if node in self._disks:

@@ -8,7 +8,8 @@ from typing import Any, ClassVar, Final
 
 from jepsen.disks.disk import NO_FILES, NodeDisk
 from jepsen.disks.fault_flags import ERROR, FULL, SLOW
-from jepsen.faults.evidence import Evidence, on_nodes
+from jepsen.disks.volumes import Volumes
+from jepsen.faults.evidence import Evidence, named, on_nodes
 from jepsen.faults.processes import NodeFault, kill
 from jepsen.faults.schedule import Fault
 from jepsen.systems.system import System
@@ -65,13 +66,24 @@ class PowerFault(DiskFullFault):
     """Nodes lose power, and with it some or, every other time, all of their unsynced data.
 
     Syncs are slowed before the power loss, and the last ones do not finish, so there is a lot of
-    unsynced data.
+    unsynced data. A system on volumes always loses all of it, and its syncs are not slowed.
     """
+
+    @classmethod
+    def prepare(cls, system: System) -> str:
+        volumes = system.disks.volumes
+        return system.disks.prepare() if volumes is None else volumes.prepare()
 
     def choose(self, system: System) -> list[int]:
         return [node for node in super().choose(system) if node != system.disks.rotten]
 
     def inject(self, system: System, nodes: list[int]) -> None:
+        if system.disks.volumes is None:
+            self._revert_pages(system, nodes)
+        else:
+            self._evidence = _cut_volumes(system, system.disks.volumes, nodes)
+
+    def _revert_pages(self, system: System, nodes: list[int]) -> None:
         for hundredths in (1, 100):  # quorate moves slow syncs to a thread
             for node in nodes:
                 system.disks[node].set(SLOW, hundredths)
@@ -91,6 +103,19 @@ class PowerFault(DiskFullFault):
 
     def halted(self) -> Collection[int]:
         return self._nodes
+
+
+def _cut_volumes(system: System, volumes: Volumes, nodes: list[int]) -> Evidence:
+    """Kill the nodes, and then drop their unsynced data, so that none sees its disk fail."""
+    for node in nodes:  # Otherwise a node could sync because it has lost another one.
+        system.pause(node)
+    killed = kill(system, nodes)
+    files = volumes.lose_power(nodes)
+    if files is None:
+        return Evidence(False, f"{named(nodes)} wrote nothing to the data directory")
+    if files:
+        return Evidence(True, f"files that vanished or shrank at the power loss: {files}")
+    return killed
 
 
 class RotFault(Fault):

@@ -52,6 +52,11 @@ NO_LEADER: Final = Advice(
     "no leader was found to isolate: see the logs of the nodes",
     "let leader() return a node, or remove failover_s",
 )
+NO_DATA: Final = Advice(
+    "power had no effect, because no node that it hit had written to its data directory: let the "
+    "nodes keep their data there (with kafka-compatible, in $DATA), outside of containers",
+    "let data_directory() return the directory that command() gives to the node",
+)
 _EACH: Final = "try --nemesis partition:one --each SECONDS, with three times the failover time"
 SAME_LEADERS: Final = Advice(
     f"no leader changed, so no failover was tested: {_EACH}", "you can set or raise failover_s"

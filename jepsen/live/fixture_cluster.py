@@ -71,6 +71,7 @@ class Brokers(Quorate):
     ) -> None:
         """`of_test` has the broker settings that the test has given."""
         super().__init__(directory, links, nodes)
+        self.disks.volumes = None
         self.request_faults = RequestFaults()
         self.relay = partial(EncryptedRelay if secure else KafkaRelay, self.request_faults)
         self.chosen: int | None = None

@@ -37,11 +37,14 @@ class Etcd(Processes):
         self._replaced: set[int] = set()
         """Nodes that join a running cluster when they start for the first time."""
 
+    def data_directory(self, node: int) -> Path:
+        return self.directory / str(node)
+
     def command(self, node: int) -> list[str]:
         peers = {each: f"http://{self.for_peers(each)}" for each in self.nodes}
         settings = {
             "name": node,
-            "data-dir": self.directory / str(node),
+            "data-dir": self.data_directory(node),
             "listen-client-urls": f"http://{self.links.listens_at(node, self.clients[node])}",
             "advertise-client-urls": f"http://{self.for_clients(node)}",
             "listen-peer-urls": f"http://{self.links.listens_at(node, self.peers[node])}",

@@ -62,6 +62,9 @@ class KafkaSystem(BrokerSystem):
         """The `time.perf_counter` at which the first broker was started, after formatting the
         directories."""
 
+    def data_directory(self, node: int) -> Path:
+        return self.directory / str(node)
+
     def command(self, node: int) -> list[str]:
         self.host_of(node).upload(jars.JARS)
         heap = (f"-Xmx{self._heap}", f"-Xms{self._heap}")
@@ -120,7 +123,7 @@ class KafkaSystem(BrokerSystem):
             "advertised.listeners": advertised,
             "controller.listener.names": "CONTROLLER",
             "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-            "log.dirs": self.directory / str(node),
+            "log.dirs": self.data_directory(node),
             "default.replication.factor": copies,
             "min.insync.replicas": in_sync,
             "offsets.topic.replication.factor": copies,

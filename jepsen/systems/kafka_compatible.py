@@ -140,6 +140,8 @@ class KafkaCompatible(BrokerSystem):
         is_by_commands = fault in NEEDS and fault not in ("partition-kill", "freeze")
         if cls.servers and not is_by_commands and fault not in OF_CLIENTS:
             return "a running cluster only gets faults from your commands: see --nemesis command"
+        if fault == "power" and not cls._are_children():
+            return "the nodes must be the suite's child processes, so omit -O stop=COMMAND"
         return ""
 
     def __init__(
@@ -275,6 +277,9 @@ class KafkaCompatible(BrokerSystem):
 
     # --- nodes
 
+    def data_directory(self, node: int) -> Path:
+        return self.directory / str(node)
+
     def command(self, node: int) -> list[str]:
         return self._words("start", node)
 
@@ -291,7 +296,7 @@ class KafkaCompatible(BrokerSystem):
                 "LISTEN": self.links.listens(node),
                 "PEER_PORT": self.peers[node],
                 "PEERS": ",".join(f"{each}@{self.for_peers(each)}" for each in self.nodes),
-                "DATA": self.directory / str(node),
+                "DATA": self.data_directory(node),
             }
         here = str(Path.cwd()) if self.links.is_local else "."
         words = ["sh", "-c", 'cd "$0" && exec sh -c "$1"', here, self._commands()[name]]

@@ -7,6 +7,7 @@ import shlex
 import signal
 from contextlib import closing
 from importlib.util import find_spec
+from pathlib import Path
 from typing import ClassVar, Final
 
 from jepsen.clients.client import Client, Failed, Unknown, Unsuitable
@@ -95,6 +96,9 @@ class Postgres(Processes):
     @classmethod
     def promised_model(cls, kind: str) -> str | None:
         return MODELS[cls.isolation] if kind in SEVERAL_STATEMENTS else None
+
+    def data_directory(self, node: int) -> Path:
+        return self.directory / str(node)
 
     def command(self, node: int) -> list[str]:
         own = {"listen_addresses": self.links.listens(node), "port": self.clients[node]}

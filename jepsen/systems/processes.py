@@ -14,6 +14,7 @@ from typing import ClassVar, Final
 from jepsen.clients.client import Failed, Unknown, Unsuitable
 from jepsen.clients.subprocess_client import SubprocessClient
 from jepsen.disks.disks import Disks
+from jepsen.disks.volumes import Volumes
 from jepsen.hosts.host import Host, LocalHost, NodeProcess
 from jepsen.hosts.process_reaper import Reaper
 from jepsen.hosts.process_tree import State
@@ -42,7 +43,8 @@ class Processes:
     no_clock_faults: ClassVar[str] = ""
     """Why clock faults are impossible; empty if they are possible."""
     no_disk_faults: ClassVar[str] = "the suite cannot replace its file system"
-    """Why disk faults are impossible; empty if they are possible."""
+    """Why disk faults are impossible; empty if they are possible. With `data_directory`, the fault
+    `power` is possible anyway."""
     no_transfers: ClassVar[str] = "it has no command to transfer leadership"
     """Why leadership transfers are impossible; empty if they are possible."""
     no_replacements: ClassVar[str] = "it cannot change its members"
@@ -82,6 +84,8 @@ class Processes:
         elsewhere = "" if self.links.is_local else "only on this machine"
         self.clocks = Clocks(self.directory, self.no_clock_faults or elsewhere)
         self.disks = Disks(self.directory, nodes, self.no_disk_faults or elsewhere)
+        if self.no_disk_faults:
+            self.disks.volumes = Volumes(self.directory, nodes, self.__data_directory, elsewhere)
         self._reaper = Reaper()
         self.__hosts: dict[int, Host] = {}
         self.__closed: set[int] = set()
@@ -135,11 +139,27 @@ class Processes:
         """Return the command that starts a node. It is used for every restart too."""
         raise NotImplementedError
 
+    def data_directory(self, node: int) -> Path | None:
+        """Return the directory in which the node keeps its data, which must be below
+        `self.directory`. The fault `power` needs it; by default, there is none."""
+        return None
+
+    def __data_directory(self, node: int) -> Path | None:
+        if not callable(self.data_directory):
+            raise Unsuitable("the adapter's data_directory must be a method that takes a node")
+        found: object = self.data_directory(node)
+        if found is not None and not isinstance(found, str | Path):
+            raise Unsuitable(f"the adapter's data_directory() returned {found!r:.80}, not a path")
+        return None if found is None else Path(found)
+
     def _start(self, node: int) -> None:
         if node in self._running:  # its first process has ended, but children may be left
             self._running[node].kill()
         environment = self.clocks.environment(node)
-        self._running[node] = self.host_of(node).launch(_words(self.command(node)), environment)
+        command = _words(self.command(node))
+        if self.disks.volumes is not None:
+            self.disks.volumes.provide(node)
+        self._running[node] = self.host_of(node).launch(command, environment)
         self.links.started(node, self._running[node].pid)
 
     @property

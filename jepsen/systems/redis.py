@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from importlib.util import find_spec
+from pathlib import Path
 from typing import ClassVar, Final
 
 from jepsen.clients.client import Client, Unsuitable
@@ -27,6 +28,9 @@ class Redis(Processes):
     """If the Sentinels split their votes, they only try again after twice FAILOVER_MS. Three times
     this value leaves time for that."""
 
+    def data_directory(self, node: int) -> Path:
+        return self.directory / str(node)
+
     def command(self, node: int) -> list[str]:
         server, sentinel = f"{SERVER} {node}.conf", f"{SERVER} {node}-sentinel.conf --sentinel"
         return ["sh", "-c", f"{server} & {sentinel} & wait"]
@@ -47,7 +51,7 @@ class Redis(Processes):
 
     def _configure(self, node: int) -> None:
         """Write the initial configuration. Redis rewrites it when the primary changes."""
-        (self.directory / str(node)).mkdir()
+        self.data_directory(node).mkdir()
         address, listens = self.links.address(node), self.links.listens(node)
         first = f"{self.links.address(self.nodes[0])} {self.clients[self.nodes[0]]}"
         server = {

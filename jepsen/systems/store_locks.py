@@ -6,6 +6,7 @@ import json
 import socket
 from functools import cached_property
 from importlib.util import find_spec
+from pathlib import Path
 from typing import Any, ClassVar, Final
 
 from jepsen.clients.client import Client, Failed, Unknown, Unsuitable
@@ -39,11 +40,14 @@ class StoreLocks(StoreSystem):
             raise Unsuitable("api=tooz needs the extra `tooz`")
         super().start()
 
+    def data_directory(self, node: int) -> Path:
+        return self.directory / str(node)
+
     def command(self, node: int) -> list[str]:
         if not self.embedded:
             return super().command(node)
         listens = [self.links.listens_at(node, each[node]) for each in (self.holders, self.clients)]
-        member = [str(self.directory / str(node)), *map(self.for_clients, [node, *self.nodes])]
+        member = [str(self.data_directory(node)), *map(self.for_clients, [node, *self.nodes])]
         return launcher.command("jepsen.systems.store_locks_node", self.api, *listens, *member)
 
     def client(self, kind: str, node: int) -> Client:

@@ -9,6 +9,7 @@ import struct
 import subprocess
 import time
 from contextlib import closing, suppress
+from pathlib import Path
 
 import pytest
 from confluent_kafka import Producer
@@ -44,6 +45,9 @@ class LoopVolume:
 
     def cut_power(self):
         descriptor = os.open(self.path, os.O_RDONLY)
+        device = os.fstat(descriptor).st_dev  # The ioctl would also stop the machine's own disk.
+        backing = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/loop/backing_file")
+        assert self.image.samefile(backing.read_text().rstrip("\n"))
         fcntl.ioctl(descriptor, SHUT_DOWN, struct.pack("I", WITHOUT_FLUSH))
         os.close(descriptor)
 

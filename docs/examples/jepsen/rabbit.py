@@ -5,6 +5,7 @@ from __future__ import annotations
 import subprocess
 from collections.abc import Callable
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 import pika
@@ -20,8 +21,11 @@ class Rabbit(Processes):
     def name(self, node: int) -> str:
         return f"rabbit{node}@{self.links.address(node)}"
 
+    def data_directory(self, node: int) -> Path:
+        return self.directory / str(node)
+
     def command(self, node: int) -> list[str]:
-        home, listens = self.directory / str(node), self.links.listens(node)
+        home, listens = self.data_directory(node), self.links.listens(node)
         home.mkdir(exist_ok=True)
         (home / "rabbitmq.conf").write_text(
             f"listeners.tcp.1 = {listens}:{self.clients[node]}\n"
