@@ -30,7 +30,7 @@ class _File(NamedTuple):
     modified_ns: int
 
 
-class Volume:
+class ImageVolume:
     """A directory whose unsynced changes can be dropped."""
 
     def __init__(self, path: Path) -> None:
@@ -116,7 +116,7 @@ class Volumes:
         self._nodes = nodes
         self._data_directory = data_directory
         self._paths: dict[int, Path] = {}
-        self._volumes: dict[int, Volume] = {}
+        self._volumes: dict[int, ImageVolume] = {}
         self._were_used: set[bool] = set()
 
     def prepare(self) -> str:
@@ -152,7 +152,7 @@ class Volumes:
         """
         if node in self._paths and node not in self._volumes:
             with _explained(node, "mounted"):
-                self._volumes[node] = Volume(self._paths[node])
+                self._volumes[node] = ImageVolume(self._paths[node])
 
     def sync(self) -> None:
         """Make all files durable, like those of a system that was installed long ago."""
@@ -205,7 +205,7 @@ def missing(directory: Path) -> str:
     try:
         with (
             tempfile.TemporaryDirectory(dir=directory) as trial,
-            closing(Volume(Path(trial, "volume"))) as volume,
+            closing(ImageVolume(Path(trial, "volume"))) as volume,
         ):
             volume.lose_power()
     except OSError as error:

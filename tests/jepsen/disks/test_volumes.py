@@ -17,7 +17,7 @@ import pytest
 from jepsen import runs
 from jepsen.clients.client import Unsuitable
 from jepsen.disks import mounts, volumes
-from jepsen.disks.volumes import Volume, Volumes
+from jepsen.disks.volumes import ImageVolume, Volumes
 from jepsen.faults import inconclusive
 from jepsen.live.runner import LivePlan
 from jepsen.systems.processes import Processes
@@ -68,7 +68,7 @@ def contents(directory):
 def lose_twice(data):
     data.mkdir(0o700)
     (data / "installed").write_bytes(b"before")
-    with closing(Volume(data)) as volume:
+    with closing(ImageVolume(data)) as volume:
         assert not volume.is_used()
         write_synced(data / "log", b"synced")
         write_synced(data / "page", b"old")
@@ -97,7 +97,7 @@ def test_only_what_was_synced_survives_and_is_kept_after_the_run(mountable):
 @in_own_process
 def shut_down_under_another(data):
     """If the check were broken, the shutdown would hit the upper volume, which is the test's."""
-    with closing(Volume(data)) as lower:
+    with closing(ImageVolume(data)) as lower:
         with (data.parent / "image").open("w+b") as image:
             image.truncate(16 << 20)
             subprocess.run(["mkfs.ext4", "-q", image.name], check=True)
@@ -154,7 +154,7 @@ def test_a_process_that_survives_ends_the_run_with_the_cause(mountable):
 def mount_elsewhere(data):
     def mount():
         mounts._call("unshare", mounts._CLONE_NEWNS)
-        Volume(data)
+        ImageVolume(data)
 
     with ThreadPoolExecutor(1) as thread, pytest.raises(OSError, match="cannot see the run's"):
         thread.submit(mount).result()
