@@ -18,7 +18,8 @@ terabytes and slow disks (`python -m bench.large --help`); tiered: object storag
 bench.tiered --help`); console: its pages and a search; copy: backup, restore and mirror with 1 GB
 and 10 GB (`python -m bench.copying --help`); delays: a delay topic with ten million records
 (RECORDS; `python -m bench.delays --help`); tables: topics into Arrow (RECORDS, MEGABYTES);
-faults: what clients see of a frozen, starved or killed broker, beside Apache Kafka (BUILD, SCALE).
+faults: what clients see of a frozen, starved or killed broker, beside Apache Kafka (BUILD, SCALE);
+records: the CPU time of `quorate produce` and `consume` beside kcat (SET, BUILD, ROUNDS, SCALE).
 """
 
 from __future__ import annotations
@@ -54,6 +55,7 @@ from bench.large.console import bench_console
 from bench.large.run import bench_large
 from bench.markers import bench_markers
 from bench.queues import bench_queues
+from bench.records.run import bench_records
 from bench.registry.checks import bench_schema_checks
 from bench.registry.run import bench_registry
 from bench.rounds import Figures, in_turn
@@ -210,6 +212,7 @@ WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
     "start": bench_start,
     "compaction": bench_compaction,
     "commands": bench_commands,
+    "records": bench_records,
     "copy": bench_copy,
     "console": bench_console,
     "delays": bench_delays,

@@ -1,0 +1,7 @@
+"""`python -m bench.records`."""
+
+from __future__ import annotations
+
+from bench.records.run import main
+
+main()
