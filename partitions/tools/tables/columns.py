@@ -17,7 +17,7 @@ from partitions.tools.tables.formats import times
 from partitions.tools.tables.formats.arrow_types import Path, fields_of, settled, with_leaves
 from partitions.tools.tables.formats.decoding import MISFITS, BinaryDecoder
 from partitions.tools.tables.formats.json_values import JsonDecoder
-from partitions.tools.tables.formats.merging import completed, merged, usable
+from partitions.tools.tables.formats.merging import completed, merged, narrowed, usable
 from partitions.tools.tables.formats.selection import Selection, selected
 from partitions.tools.tables.formats.steps import ConversionStep
 from partitions.tools.tables.layout import TableLayout
@@ -133,10 +133,17 @@ class Column:
             if isinstance(found, str):
                 self._first_cause = self._first_cause or found
             else:
-                self._observed[version] = merged(self._observed.get(version, pa.null()), found)
+                self._observed[version] = self._widened(version, found)
                 count += len(rows)
         self._note_skipped_fields(version)
         return count
+
+    def _widened(self, version: SchemaVersion, found: pa.DataType) -> pa.DataType:
+        """Return the type that holds a version's values so far, and those of the type `found`."""
+        kind = merged(self._observed.get(version, pa.null()), found)
+        if isinstance(version.decoder, JsonDecoder):
+            return narrowed(kind, version.decoder.shape.type, self._selection)
+        return kind
 
     def _note_skipped_fields(self, version: SchemaVersion) -> None:
         if isinstance(version.decoder, BinaryDecoder):
@@ -391,7 +398,7 @@ class Column:
 
     def _changes_with(self, version: SchemaVersion, found: pa.DataType) -> bool:
         layout = self._layout_of(version)
-        observed = self._observed | {version: merged(self._observed.get(version, pa.null()), found)}
+        observed = self._observed | {version: self._widened(version, found)}
         before, after = self.whole_type, self._type_for(layout, observed)
         is_same = selected(before, self._selection) == selected(after, self._selection)
         return not is_same or layout.changes(self.layout, self._selection)

@@ -31,6 +31,7 @@ _CAUSES: Final = {
     TypeTag.MIXED: "values of several types",
     TypeTag.ALIKE: "the fields {detail} of {name}, which differ only in case,",
     TypeTag.EMPTY: "objects that are empty in the sample",
+    TypeTag.DEEP: "deeply nested lists",
     TypeTag.NUMBER: "numbers that no type holds exactly",
     None: "recursive, free-form or very wide objects",
 }

@@ -19,6 +19,9 @@ from pyarrow import types
 DIGITS_MAX: Final = 38
 """A decimal column has at most this many digits, which is the limit of DuckDB and polars."""
 DEPTH_MAX: Final = 24
+LISTS_MAX: Final = 8
+"""In SQL, this many lists and maps may be nested. With each one, DuckDB takes twice the time and
+memory to bind an expression for the innermost values."""
 FIELDS_MAX: Final = 2000
 _LISTED_MAX: Final = 20
 
@@ -36,6 +39,8 @@ class TypeTag(StrEnum):
     lists those names."""
     EMPTY = auto()
     """JSON, because all objects from which the type was inferred were empty (`{}`)."""
+    DEEP = auto()
+    """JSON, because more than LISTS_MAX lists or maps are nested."""
     NUMBER = auto()
     """Numbers as text, because they may not fit any numeric type. The tag's text is the decimal
     scale that their schema declares."""

@@ -27,6 +27,7 @@ from partitions.tools.tables.formats.arrow_types import (
     fields_of,
     item_of,
     joined,
+    leaves,
     settled,
     tag_of,
     with_item,
@@ -56,6 +57,10 @@ from partitions.tools.tables.formats.steps import SAME, ConversionStep
 
 _NATIVE: Final = (*SCALARS.values(), pa.int32(), pa.int64())
 _REALS: Final = {16: Struct("<e"), 32: Struct("<f"), 64: Struct("<d")}
+_GUESSED_FROM: Final = 64
+_GUESSED_FIELDS_MAX: Final = 500
+"""The type of a batch is guessed from its first values if it has at least `_GUESSED_FROM`. A guess
+with more fields than this is dropped, because Arrow would make room for each in every row."""
 _PICKED_AT_ONCE: Final = 128
 """Values are parsed in chunks of this many, so that they stay in the CPU's cache between being
 copied and being parsed."""
@@ -77,6 +82,19 @@ class JsonDecoder:
         self.shape = Shape("by name", declared, (title,) if title else ())
 
     def type_of(self, values: pa.BinaryArray, selection: Selection = None) -> pa.DataType:
+        # The first values usually show the type, and Arrow confirms it faster than we infer it.
+        if selection is None and types.is_null(self._declared) and len(values) >= _GUESSED_FROM:
+            guess = self._inferred(values[: len(values) // 16], None)
+            array = (
+                read_at_once(values, guess)
+                if sum(1 for _ in leaves(guess)) <= _GUESSED_FIELDS_MAX
+                else None
+            )
+            if array is not None and _is_exact(array, pa.int64()):
+                return guess
+        return self._inferred(values, selection)
+
+    def _inferred(self, values: pa.BinaryArray, selection: Selection) -> pa.DataType:
         way = load if selection is None else load_lazily
         found = inferred(list(map(way, values.to_pylist())), self._declared, selection, self._root)
         return with_leaves(found, for_column)
@@ -208,7 +226,7 @@ def read_at_once(values: pa.BinaryArray, kind: pa.DataType) -> pa.Array | None:
         return None
     array = table["v"].chunk(0)
     is_whole = len(table) == len(array) == len(values) and array.type == kind
-    return array if is_whole and _is_exact(array) else None
+    return array if is_whole and _is_exact(array, pa.float64()) else None
 
 
 def _is_native(kind: pa.DataType) -> bool:
@@ -217,12 +235,16 @@ def _is_native(kind: pa.DataType) -> bool:
     return kind in _NATIVE
 
 
-def _is_exact(array: pa.Array) -> bool:
+def _is_exact(array: pa.Array, kind: pa.DataType) -> bool:
+    """Return whether all numbers of the type `kind` are small enough for a double to hold each
+    integer."""
     if types.is_struct(array.type):
-        return all(map(_is_exact, array.flatten()))
+        return all(_is_exact(each, kind) for each in array.flatten())
     if types.is_list(array.type):
-        return _is_exact(array.values)
-    return array.type != pa.float64() or not pc.less(pc.abs(array), float(EXACT_MAX)).false_count
+        return _is_exact(array.values, kind)
+    if array.type != kind:
+        return True
+    return not pc.less(pc.abs(array.cast(pa.float64(), safe=False)), float(EXACT_MAX)).false_count
 
 
 @lru_cache(maxsize=64)

@@ -12,6 +12,7 @@ from partitions.tools.tables.formats import numbers, times
 from partitions.tools.tables.formats.arrow_types import (
     FIELDS_MAX,
     JSON_TEXT,
+    LISTS_MAX,
     MIXED,
     TypeTag,
     bare,
@@ -57,6 +58,46 @@ def _merged_leaves(one: pa.DataType, other: pa.DataType) -> pa.DataType:
     return JSON_TEXT if are(JSON_TEXT.equals, types.is_struct) else MIXED
 
 
+def narrowed(kind: pa.DataType, declared: pa.DataType, selection: Selection) -> pa.DataType:
+    """Return an inferred type with JSON in place of the objects that have too many names.
+
+    Every row has room for every field, so nested maps would take memory by the square of their
+    size. Only the names in `selection` count, and none that a schema has `declared`.
+    """
+    return _narrowed(kind, declared, selection, is_root=True)[0]
+
+
+def _narrowed(
+    kind: pa.DataType, declared: pa.DataType, selection: Selection, *, is_root: bool = False
+) -> tuple[pa.DataType, int]:
+    """Return the type, and the number of names that count in it."""
+    if types.is_list(kind) or types.is_map(kind):
+        inner = item_of(declared) if declared.id == kind.id else pa.null()
+        item, count = _narrowed(item_of(kind), inner, None)
+        return with_item(kind, item), count
+    if not types.is_struct(kind):
+        return kind, 0
+    fields, known = fields_of(kind), fields_of(declared) if types.is_struct(declared) else {}
+    counts = {}
+    for name in fields:
+        if is_selected(selection, name):
+            inner = known.get(name, pa.null())
+            fields[name], counts[name] = _narrowed(fields[name], inner, within(selection, name))
+    own, nested = len(counts.keys() - known.keys()), sum(counts.values())
+    if own + nested > FIELDS_MAX and not (is_root or known):
+        return JSON_TEXT, 0
+    for name in sorted(counts, key=counts.__getitem__, reverse=True):
+        if nested > FIELDS_MAX:  # The table's columns stay, so the widest of them become JSON.
+            fields[name] = _objects_as_json(fields[name])
+            nested -= counts[name]
+    return pa.struct(fields), own + nested
+
+
+def _objects_as_json(kind: pa.DataType) -> pa.DataType:
+    is_collection = types.is_list(kind) or types.is_map(kind)
+    return with_item(kind, _objects_as_json(item_of(kind))) if is_collection else JSON_TEXT
+
+
 def completed(declared: pa.DataType, found: pa.DataType) -> pa.DataType:
     """Return the Arrow type `declared`, completed from the Arrow type `found`: that supplies the
     struct fields which `declared` lacks, and replaces its null types."""
@@ -98,17 +139,24 @@ def alike(names: Iterable[str]) -> list[str]:
 
 
 def usable(
-    kind: pa.DataType, selection: Selection, *, for_sql: bool, is_nested: bool = True
+    kind: pa.DataType,
+    selection: Selection,
+    *,
+    for_sql: bool,
+    is_nested: bool = True,
+    lists: int = 0,
 ) -> pa.DataType:
-    """Return the Arrow type `kind` with JSON in place of each struct that Parquet or DuckDB cannot
+    """Return the Arrow type `kind` with JSON in place of each part that Parquet or DuckDB cannot
     represent.
 
     Parquet has no struct without fields. In DuckDB, a nested struct's field names must not be
     empty, and must differ in more than case. That matters only for the fields in `selection`, which
-    a query uses.
+    a query uses. `lists` counts the lists and maps around `kind`.
     """
     if types.is_list(kind) or types.is_map(kind):
-        return with_item(kind, usable(item_of(kind), None, for_sql=for_sql))
+        if for_sql and lists >= LISTS_MAX:
+            return tagged(JSON_TEXT, TypeTag.DEEP)
+        return with_item(kind, usable(item_of(kind), None, for_sql=for_sql, lists=lists + 1))
     if not types.is_struct(kind):
         return kind
     if not kind.num_fields:
@@ -118,4 +166,6 @@ def usable(
         return tagged(JSON_TEXT, TypeTag.ALIKE, ", ".join(names))
     if for_sql and is_nested and "" in used:
         return JSON_TEXT
-    return pa.struct({x.name: usable(x.type, used.get(x.name), for_sql=for_sql) for x in kind})
+    return pa.struct(
+        {x.name: usable(x.type, used.get(x.name), for_sql=for_sql, lists=lists) for x in kind}
+    )

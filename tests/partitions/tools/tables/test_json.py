@@ -9,7 +9,7 @@ import pyarrow as pa
 import pytest
 
 from partitions.tools.errors import Invalid
-from partitions.tools.tables.formats.json_values import read_at_once
+from partitions.tools.tables.formats.json_values import JsonDecoder, read_at_once
 from tests.partitions.tools.tables.kit import (
     REFUSED,
     comparable,
@@ -201,3 +201,38 @@ def test_an_integer_that_its_given_type_cannot_hold_is_named(topics):
     topics.put([b'{"n":%d}' % each for each in (-128, 127, 128)])
     refusal = topics.refusal("select n from t", "--schema=t=n tinyint")
     assert "offset 2" in refusal and "'n' is 128, which is not a valid int8" in refusal
+
+
+def test_lists_inside_eight_others_become_json():
+    array, errors = decoded([b'{"a":%b1%b}' % (b"[" * 30, b"]" * 30)])
+    [value] = array.field("a").to_pylist()
+    for _ in range(8):
+        [value] = value
+    assert (value, errors) == ("[" * 22 + "1" + "]" * 22, {})
+
+
+def test_nested_maps_with_many_names_become_json():
+    maps = [{f"k{n % 50}": {f"j{n}": n}} for n in range(2500)]
+    array, errors = decoded([json.dumps({"n": {"m": 1}, "a": x}).encode() for x in maps])
+    assert (array.type, errors) == (
+        pa.struct({"n": pa.struct({"m": pa.int64()}), "a": pa.json_()}),
+        {},
+    )
+    assert list(map(json.loads, array.field("a").to_pylist())) == maps
+
+
+def test_the_widest_columns_become_json_if_all_have_too_many_nested_names():
+    record = {f"c{size}": dict.fromkeys(map(str, range(size)), 1) for size in (900, 1100, 1000)}
+    array, _ = decoded([json.dumps(record).encode()])
+    assert [each.name for each in array.type if each.type == pa.json_()] == ["c1100"]
+
+
+@pytest.mark.parametrize(
+    "last", [b'{"a":1,"b":2}', b'{"a":1.5}', b'{"a":"1"}', b'{"a":9007199254740993}', b'{"a":[]}']
+)
+def test_the_last_value_of_a_large_batch_counts_for_its_type(last):
+    values = [b'{"a":1}'] * 100 + [last]
+    type_of = JsonDecoder(pa.null()).type_of
+    assert (
+        type_of(pa.array(values)) == type_of(pa.array(values[-2:])) != type_of(pa.array(values[:1]))
+    )
