@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 import click
 
-from cli.records.parsing import Outgoing
+from cli.records.parsing import Outgoing, RecordFields
 from cli.shared_options import Command, Target, passed_as
 from cli.terminal.output import note
 from metadata.input.text import hint
@@ -36,11 +36,11 @@ class DelayOptions(NamedTuple):
     """The records are due this many milliseconds from now, by this machine's clock. It is negative
     if --at is in the past."""
 
-    def applied(self, lines: Iterable[Outgoing]) -> Iterator[Outgoing]:
+    def applied(self, lines: Iterable[RecordFields]) -> Iterator[Outgoing]:
         """Yield the records with this delay header, which replaces any that they already have."""
-        for line in lines:
-            kept = [each for each in line.headers or () if each[0] not in HEADERS]
-            yield line._replace(headers=[*kept, self.header])
+        for key, value, headers, timestamp_ms, partition in lines:
+            kept = [each for each in headers or () if each[0] not in HEADERS]
+            yield Outgoing(key, value, [*kept, self.header], timestamp_ms, partition)
 
 
 def delay_options(command: Command) -> Command:

@@ -21,11 +21,9 @@ from cli.records.missing_keys import MissingKeys
 from cli.records.parsing import (
     Headers,
     KeyCheck,
-    Outgoing,
+    RecordFields,
     Schemas,
     TextOptions,
-    json_records,
-    schema_records,
     text_records,
 )
 from cli.records.placement import placed
@@ -386,7 +384,8 @@ def produce(
     }
     client = clients.producer(target, **settings)
     partition_count = require_topic(client, topic, partition, target, tally.logins)
-    if partition < 0 and (partition_count > 1 or delay is not None):
+    has_keys = form == "json" or how.separator is not None or how.key is not None
+    if has_keys and partition < 0 and (partition_count > 1 or delay is not None):
         lines = placed(lines, topic, partition_count, target)
     common: Headers = [(name, os.fsencode(value)) for name, value in headers]
     send_all(client, topic, partition, common, lines, tally, delivery_timeout_s, output)
@@ -432,28 +431,28 @@ def reader(
     how: TextOptions,
     schemas: Schemas | None = None,
     admits: KeyCheck | None = None,
-) -> Iterator[Outgoing]:
+) -> Iterator[RecordFields]:
     """Return an iterator that parses the input's lines, as text or JSON, into records to send."""
     if form == "text":
-        if schemas:
-            return schema_records(source, how, schemas, admits)
-        return text_records(source, how, admits)
+        return text_records(source, how, schemas, admits)
+    from cli.records.json_input import json_records  # It imports msgspec.
+
     if how != TextOptions():
         raise Invalid(
             "with --input json the lines determine keys, encodings and nulls: "
             "leave out the options that set them"
         )
-    return _warn_of_seconds(json_records(source, schemas or {}, admits))
+    return _warn_of_seconds(json_records(source, schemas, admits))
 
 
-def _warn_of_seconds(records: Iterator[Outgoing]) -> Iterator[Outgoing]:
+def _warn_of_seconds(records: Iterator[RecordFields]) -> Iterator[RecordFields]:
     """Pass the records on, and warn of the first whose timestamp is evidently in seconds."""
     for number, record in enumerate(records, 1):
         yield record
-        if record.timestamp_ms in EVIDENT_SECONDS:
+        if (timestamp_ms := record[3]) in EVIDENT_SECONDS:
             note(
                 f"quorate: warning: the timestamp of record {number} seems to be in seconds: "
-                f"{record.timestamp_ms} milliseconds is {iso(record.timestamp_ms)}, so retention "
+                f"{timestamp_ms} milliseconds is {iso(timestamp_ms)}, so retention "
                 "may delete the record at once. Multiply such timestamps by 1000"
             )
             break
@@ -465,7 +464,7 @@ def send_all(
     topic: str,
     partition: int,
     common: Headers,
-    lines: Iterable[Outgoing],
+    lines: Iterable[RecordFields],
     tally: Tally,
     limit_s: float,
     output: str,
@@ -543,7 +542,7 @@ def send(
     topic: str,
     partition: int,
     common: Headers,
-    lines: Iterable[Outgoing],
+    lines: Iterable[RecordFields],
     tally: Tally,
 ) -> None:
     """Pass records to librdkafka; waits while its queue is full.
@@ -553,20 +552,18 @@ def send(
     from confluent_kafka import KafkaException
 
     progress = ProgressReporter("records sent")
+    enqueue: Any = client.produce
+    delivered = tally.delivered
     for key, value, headers, timestamp, own in lines:
         where = own if partition < 0 else partition
-        merged: Any = [*common, *headers] if headers else common
         while True:
             try:
-                client.produce(
-                    topic,
-                    value,
-                    key,
-                    where,
-                    on_delivery=tally.delivered,
-                    timestamp=timestamp,
-                    headers=merged or None,
-                )
+                # The library is slow to read keywords, and each further argument.
+                if headers or common or timestamp:
+                    merged = [*common, *headers] if headers else common or None
+                    enqueue(topic, value, key, where, delivered, None, timestamp, merged)
+                else:
+                    enqueue(topic, value, key, where, delivered)
             except BufferError:
                 client.poll(0.1)
                 continue

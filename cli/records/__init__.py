@@ -1,8 +1,8 @@
 """Converts records from and to text, for `quorate produce` and `quorate consume`.
 
-`parsing` reads lines, and `rendering` writes them. Both support plain text, and one JSON object per
-line with all fields of a record. `decoding` decodes keys and values by their schemas. `placement`
-follows the one of the `partitioners` that has placed a compacted topic's keys.
+`parsing` reads lines of text, `json_input` reads one JSON object per line with all fields of a
+record, and `rendering` writes both forms. `decoding` decodes keys and values by their schemas.
+`placement` follows the one of the `partitioners` that has placed a compacted topic's keys.
 
 `ranges` finds the offsets that `quorate consume` reads, and `group_reader` reads in a consumer
 group. `filters` selects records, for the console too, with the help of `conditions` and `readable`;

@@ -5,13 +5,13 @@ Compaction works within a partition, so a value or tombstone in another one repl
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import chain, islice
 from typing import Final
 
-from cli.records.parsing import Outgoing
+from cli.records.parsing import RecordFields
 from cli.records.partitioners import DEFAULT, PARTITIONERS, PlacedKey, best_fit
 from metadata.cluster.acls import AclOperation
 from metadata.input.text import hint
@@ -46,31 +46,40 @@ _NAME_ONE: Final = (
 )
 
 
-def placed(lines: Iterator[Outgoing], topic: str, count: int, target: Target) -> Iterator[Outgoing]:
+def placed(
+    lines: Iterator[RecordFields], topic: str, count: int, target: Target
+) -> Iterator[RecordFields]:
     """Pass on the records for `topic`, which has `count` partitions. Give those with a key its
     partition, unless the user has chosen or librdkafka's default partitioner is right.
 
     Raises Failed before the first such record if a compacted topic's partitioner is unknown.
     """
     if any(name in ("partitioner", "topic.partitioner") for name, _ in target.client_settings):
-        yield from lines
-        return
+        return lines
+    return chain.from_iterable(_placed_runs(lines, topic, count, target))
+
+
+def _placed_runs(
+    lines: Iterator[RecordFields], topic: str, count: int, target: Target
+) -> Iterator[Iterable[RecordFields]]:
+    """Yield the records in runs, so that those which need no change pass no code of Python."""
     for first in lines:
-        if first.key is not None and first.partition < 0:
+        key, _, _, _, partition = first
+        if key is not None and partition < 0:
             break
-        yield first
+        yield (first,)
     else:
         return
     name, rest = connecting.run(target, _partitioner, topic, count), chain([first], lines)
-    if name == DEFAULT:
-        yield from rest
-        return
-    key_hash = PARTITIONERS[name]
-    for record in rest:
-        if record.key is None or record.partition >= 0:
-            yield record
-        else:
-            yield record._replace(partition=key_hash(record.key) % count)
+    yield rest if name == DEFAULT else _hashed(rest, PARTITIONERS[name], count)
+
+
+def _hashed(
+    lines: Iterable[RecordFields], key_hash: Callable[[bytes], int], count: int
+) -> Iterator[RecordFields]:
+    for key, value, headers, timestamp_ms, given in lines:
+        partition = given if key is None or given >= 0 else key_hash(key) % count
+        yield key, value, headers, timestamp_ms, partition
 
 
 async def _partitioner(client: Client, first_topic: str, count: int) -> str:

@@ -130,10 +130,10 @@ def _write_json(stream: TextIO, document: object) -> None:
 
 
 def _json_for(stream: TextIO, document: object) -> str:
-    import json
+    from cli.terminal import exact_json
 
     is_utf8 = (stream.encoding or "utf-8").lower() == "utf-8"
-    return printable_json(json.dumps(document, ensure_ascii=not is_utf8))
+    return printable_json(exact_json.dumps(document, ensure_ascii=not is_utf8))
 
 
 def emit_rows(output: str, rows: Sequence[Row], columns: Mapping[str, str]) -> None:

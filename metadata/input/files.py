@@ -58,6 +58,8 @@ _MARKED_TEXT: Final = re.compile(r"\ufeff(?=.*[\t-~])[^\0\ufffd]*?(?:[\n\r]|\Z)"
 _DOTTED_KEY: Final = re.compile(
     r"""(?>\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+){2,}+"""
 )
+_AS_BRACKETS: Final = bytes.maketrans(b"{}", b"[]")
+_NO_STRUCTURE: Final = bytes(set(range(256)) - set(b'"[]{}'))
 NOT_UTF8: Final = "this is not UTF-8; save it as UTF-8"
 _TOO_DEEP: Final = f"nested too deep: the limit is {DEPTH_MAX} levels"
 _TOO_MANY_DIGITS: Final = "a number has too many digits"
@@ -147,9 +149,12 @@ def blocks(source: Source, kind: FileKind, *, binary: bool = False) -> Iterator[
 
 
 def lines(source: Source, kind: FileKind, *, binary: bool = False) -> Iterator[bytes]:
-    """Yield a file's lines as bytes without line ends. `blocks` explains the decoding."""
-    for block in blocks(source, kind, binary=binary):
-        yield from block.removesuffix(b"\n").split(b"\n")
+    """Iterate over a file's lines as bytes without line ends. `blocks` explains the decoding."""
+    return chain.from_iterable(map(_lines_of, blocks(source, kind, binary=binary)))
+
+
+def _lines_of(block: bytes) -> list[bytes]:
+    return block.removesuffix(b"\n").split(b"\n")
 
 
 def text_lines(source: Source, kind: FileKind) -> Iterator[str]:
@@ -209,6 +214,21 @@ def check_depth(value: object, source: Source, line: int | None = None) -> None:
             return
         level = [x for each in level for x in (each.values() if isinstance(each, dict) else each)]
     raise InvalidFile(source, _TOO_DEEP, line)
+
+
+def check_text_depth(text: bytes, source: Source, line: int | None = None) -> None:
+    """Do what `check_depth` does for the value of this JSON, without parsing it."""
+    if text.count(b"[") + text.count(b"{") <= DEPTH_MAX:
+        return
+    text = text.replace(b"\\\\", b"").replace(b'\\"', b"")
+    marks = text.translate(_AS_BRACKETS, _NO_STRUCTURE).replace(b'""', b"")
+    brackets = bytearray()
+    for outside in islice(marks.split(b'"'), 0, None, 2):
+        brackets += outside
+    for _ in range(DEPTH_MAX):
+        brackets = brackets.replace(b"[]", b"")
+    if b"[]" in brackets or brackets.count(b"[") > DEPTH_MAX:
+        raise InvalidFile(source, _TOO_DEEP, line)
 
 
 def _line_of_digits(text: str) -> int | None:

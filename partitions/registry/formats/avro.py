@@ -1,11 +1,10 @@
 """Implements `ParsedSchema` for Avro.
 
-The library fastavro does the final validation of a new schema's structure, and encodes values.
+The library fastavro does the final validation of a new schema's structure.
 """
 
 from __future__ import annotations
 
-import io
 import json
 from collections.abc import Mapping
 from functools import cached_property
@@ -14,7 +13,16 @@ from typing import Any, Self
 import fastavro
 from fastavro.schema import SchemaParseException, UnknownType
 
-from partitions.registry.formats import avro_data, avro_types, json_text, limits
+from partitions.registry.formats import (
+    avro_codecs,
+    avro_data,
+    avro_defaults,
+    avro_types,
+    avro_writers,
+    json_text,
+    limits,
+)
+from partitions.registry.formats.avro_readers import AvroReader, read_long
 from partitions.registry.formats.avro_rules import AvroRules
 from partitions.registry.formats.comparison import Break, Sides, compare
 from partitions.registry.formats.errors import InvalidData, InvalidSchema, brief
@@ -42,13 +50,12 @@ class AvroSchema(ParsedSchema):
         )
         if not stored:
             _check_defaults(reader.defined, budget)
-            _ = self._for_fastavro
+            self._check_structure()
 
-    @cached_property
-    def _for_fastavro(self) -> Any:
+    def _check_structure(self) -> None:
         bare = avro_types.write(self.root, "bare", limits.Budget("Parsing the schema"))
         try:
-            return fastavro.parse_schema(bare)
+            fastavro.parse_schema(bare)
         except UnknownType as error:
             raise InvalidSchema(f"The type {brief(error)} is not defined.") from None
         except SchemaParseException as error:
@@ -88,43 +95,40 @@ class AvroSchema(ParsedSchema):
         return {alias: name for name, one in self._named_types.items() for alias in one.aliases}
 
     def type_name(self, payload: bytes) -> str | None:
+        return self._type_name
+
+    @cached_property
+    def _type_name(self) -> str | None:
         if self.root.kind == "union" and not self.root.is_optional:
             return None  # The decoded value itself names its branch.
         return next(iter(self._named_types), None)
 
+    @cached_property
+    def _reader(self) -> AvroReader:
+        return avro_codecs.json_reader(self.root)
+
+    @cached_property
+    def _writers(self) -> avro_codecs.JsonWriters:
+        return avro_codecs.JsonWriters(self.root)
+
     def _decode(self, payload: bytes) -> DecodedValue:
         if self.root.kind == "bytes":  # Confluent's serializers write these without a length.
-            payload = self._with_length(payload)
-        return DecodedValue(avro_data.decode(self.root, payload), self.type_name(payload))
+            return DecodedValue(avro_data.bytes_text(self.root, payload), None)
+        return DecodedValue(self._reader.whole(payload), self._type_name)
 
     def _encode(self, text: bytes, message: str | None, warn: Warn) -> bytes:
-        converter = avro_data.Converter(limits.Budget("Encoding it"))
-        value = json_text.load_to_encode(text, warn)
-        datum: object
-        if message in self._named_types and self.root.kind == "union" and not self.root.is_optional:
+        value: Any = avro_writers.load(text, warn)
+        output, writer = avro_writers.AvroOutput(), self._writers.root
+        if self._type_name is None and message in self._named_types:
             branch = self._named_types[message]
             is_wrapped = isinstance(value, dict) and value.keys() == {message}
             if is_wrapped and all(one.name != message for one in branch.fields):
                 value = value[message]
-            datum = message, converter.datum(branch, value)
-        else:
-            datum = converter.datum(self.root, value)
-        for sentence in converter.warnings:
-            warn(sentence)
-        if isinstance(datum, bytes) and self.root.kind == "bytes":
-            return datum
-        output = io.BytesIO()
-        try:
-            fastavro.schemaless_writer(output, self._for_fastavro, datum)
-        except ValueError as error:
-            raise InvalidData(f"The data cannot be written as Avro: {brief(error)}.") from None
-        return output.getvalue()
-
-    @staticmethod
-    def _with_length(payload: bytes) -> bytes:
-        output = io.BytesIO()
-        fastavro.schemaless_writer(output, "bytes", payload)
-        return output.getvalue()
+            output.long(self.root.inner.index(branch))
+            writer = self._writers.of(branch)
+        writer.write(value, output)
+        data = output.finish(warn)
+        return data[read_long(data, 0)[1] :] if self.root.kind == "bytes" else data
 
 
 def _load(text: str) -> Any:
@@ -132,12 +136,11 @@ def _load(text: str) -> Any:
 
 
 def _check_defaults(types: Mapping[str, avro_types.Type], budget: limits.Budget) -> None:
-    converter = avro_data.Converter(budget, is_default=True)
     for record in types.values():
         for one in record.fields:
             if "default" in one.source:
                 try:
-                    converter.datum(one.type, one.source["default"])
+                    avro_defaults.datum(one.type, one.source["default"], budget)
                 except InvalidData as error:
                     name = brief(f"{record.short_name}.{one.name}")
                     raise InvalidSchema(f"The default of {name} is invalid. {error}") from None

@@ -10,6 +10,8 @@ from typing import Final
 from partitions.registry.formats.errors import location, mismatch
 from partitions.registry.formats.schema import Warn
 
+NOT_FINITE: Final = {"nan": "NaN", "inf": "Infinity", "-inf": "-Infinity"}
+"""The strings that stand for these floats in JSON."""
 _LAYOUTS: Final = {"float": struct.Struct("<f"), "double": struct.Struct("<d")}
 
 
@@ -26,6 +28,8 @@ def nearest(number: int | Decimal, kind: str, path: str, warn: Warn) -> float:
     except OverflowError:
         stored = math.inf
     if stored == number:
+        return stored
+    if isinstance(number, Decimal) and Decimal(repr(stored)) == number:
         return stored
     if not math.isfinite(stored):
         raise mismatch(path, number, f"of the type {kind}, whose range does not include it")

@@ -17,6 +17,7 @@ from partitions.registry.formats.schema import Warn
 # An end is optional in each alternative, so that nothing is scanned twice.
 STRING: Final = r""""(?:[^"\\\n]|\\.)*+"?|'(?:[^'\\\n]|\\.)*+'?"""
 _STRING_OR_COMMENT: Final = re.compile(STRING + r"|(//[^\n]*|/\*[\s\S]*?(?:\*/|\Z))")
+_DIGITS_OF_FLOAT: Final = 15
 _quoted: Final = json.JSONEncoder(ensure_ascii=False).encode
 
 
@@ -43,6 +44,14 @@ def _with_all_digits(text: str) -> float:
     long = _Long(number)
     long.text = text
     return long
+
+
+def float_if_exact(text: str) -> float | Decimal:
+    """Parse a JSON fraction as a float, or as a Decimal if that would print as another number."""
+    if len(text) <= _DIGITS_OF_FLOAT and "e" not in text and "E" not in text:
+        return float(text)
+    number = _with_all_digits(text)
+    return Decimal(text) if isinstance(number, _Long) else number
 
 
 def load(text: str) -> Any:

@@ -18,7 +18,7 @@ from google.protobuf.descriptor_pool import DescriptorPool
 from google.protobuf.message import DecodeError, EncodeError, Message
 
 from partitions.registry.formats import json_text, limits, protobuf_rules, protoc
-from partitions.registry.formats.avro_data import read_long
+from partitions.registry.formats.avro_readers import read_long
 from partitions.registry.formats.comparison import Break, Sides, compare
 from partitions.registry.formats.errors import InvalidData, InvalidSchema, OverLimit, brief
 from partitions.registry.formats.protobuf_data import ValueChecker

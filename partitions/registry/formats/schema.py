@@ -15,7 +15,7 @@ Warn = Callable[[str], object]
 
 
 class DecodedValue(NamedTuple):
-    value: object  # It consists of JSON's types.
+    value: object  # It consists of JSON's types, and a Decimal where a float would lose digits.
     name: str | None  # This is the name of the record or message, if it has one.
 
 

@@ -54,7 +54,11 @@ class EncodedField(NamedTuple):
 
     @property
     def _prefix(self) -> bytes:
-        return b"\0" + ((self.entry.id or 0) & 0xFFFFFFFF).to_bytes(4) + self.indexes
+        return _id_prefix(self.entry) + self.indexes
+
+
+def _id_prefix(entry: SchemaEntry) -> bytes:
+    return b"\0" + ((entry.id or 0) & 0xFFFFFFFF).to_bytes(4)
 
 
 class _Choice(NamedTuple):
@@ -94,6 +98,7 @@ class RegistryEncoder:
         except InvalidSchema as error:
             raise Failed(f"schema {entry.id} cannot be used. {error}") from None
         self._default = _Choice(entry, schema, _message(schema, message, f"--{field}-message"))
+        self._default_prefix = _id_prefix(entry)
         self._version = cache(self._fetch_version)
         self._choice = lru_cache(SCHEMAS_KEPT_MAX)(self._choose)
 
@@ -104,14 +109,22 @@ class RegistryEncoder:
 
         `schema_type` and `type_name` are the format and the type from which it was decoded.
         """
-        entry, schema, name = self._choice(schema_type, type_name)
+        entry, schema, name = choice = self._choice(schema_type, type_name)
+        data = self._serialized(text, choice)
+        size = schema.indexes_size(data)
+        return EncodedField(entry, name or schema.type_name(data), data[:size], data[size:])
+
+    def prefixed(self, text: bytes) -> bytes:
+        """Return `encode(text).prefixed`, without the cost of its other parts."""
+        return self._default_prefix + self._serialized(text, self._default)
+
+    def _serialized(self, text: bytes, choice: _Choice) -> bytes:
+        entry, schema, name = choice
         try:
-            data = schema.encode(text, name, self._warn)
+            return schema.encode(text, name, self._warn)
         except (InvalidData, InvalidSchema) as error:
             cause = f"the {self._field} does not fit schema {entry.id}. {error}"
             raise ValueError(cause + self._why_older(entry)) from None
-        size = schema.indexes_size(data)
-        return EncodedField(entry, name or schema.type_name(data), data[:size], data[size:])
 
     def _why_older(self, entry: SchemaEntry) -> str:
         """Explain why a line got `entry`, if that is not the latest version."""

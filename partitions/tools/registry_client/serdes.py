@@ -16,6 +16,7 @@ from uuid import UUID
 from partitions.registry import formats, names
 from partitions.registry.formats import InvalidData, InvalidSchema, MissingLibrary, ParsedSchema
 from partitions.registry.formats.limits import REFERENCES_MAX
+from partitions.registry.formats.schema import DecodedValue
 from partitions.tools.errors import Failed, PreconditionFailed
 from partitions.tools.registry_client.client import (
     RegistryClient,
@@ -71,13 +72,12 @@ def frame_of(data: bytes, header: bytes | None = None) -> FramedField | None:
     `header` is the value of the record's header for this field (see HEADERS), if it has one.
     """
     start = header or data
-    size = {b"\0": 5, b"\1": 17}.get(start[:1], 0)
-    if not size or len(start) < size or (size == 17 and not header):
-        return None  # No serializer writes a guid in front by default, and much starts with a one.
-    schema = UUID(bytes=start[1:size]) if size == 17 else int.from_bytes(start[1:5], signed=True)
-    if isinstance(schema, int) and schema <= 0:
-        return None
-    return FramedField(schema, start[size:] + data if header else data[size:])
+    if len(start) >= 5 and start[0] == 0 and 0 < (number := int.from_bytes(start[1:5])) < 2**31:
+        return FramedField(number, header[5:] + data if header else data[5:])
+    # No serializer writes a guid in front by default, and much starts with a one.
+    if header and len(header) >= 17 and header[0] == 1:
+        return FramedField(UUID(bytes=header[1:17]), header[17:] + data)
+    return None
 
 
 def referenced_texts(client: RegistryClient, entry: SchemaEntry) -> dict[str, str]:
@@ -109,6 +109,37 @@ def parsed(client: RegistryClient, entry: SchemaEntry) -> ParsedSchema:
         raise PreconditionFailed(str(error)) from None
 
 
+class FieldDecoder:
+    """Decodes the "key" or "value" of records with the schema whose id or GUID is `named`."""
+
+    def __init__(self, schema: ParsedSchema, field: str, named: int | UUID) -> None:
+        self.schema = schema
+        self._field = field
+        self._named = named
+        self._descriptions: dict[str | None, dict[str, object]] = {}
+
+    def decode(self, payload: bytes) -> DecodedValue:
+        """Return the value, and the name of its type. Raises InvalidData."""
+        try:
+            return self.schema.decode(payload)
+        except InvalidData as error:
+            raise InvalidData(
+                f"The {self._field} does not fit schema {self._named}. {error}"
+            ) from None
+
+    def described(self, value: object, name: str | None) -> DecodedField:
+        """Add the schema to a result of `decode`."""
+        kind = self.schema.schema_type
+        title = self.schema.type_name(b"") if kind == "JSON" else None
+        return DecodedField(value, self._named, kind, name, title)
+
+    def description(self, name: str | None) -> dict[str, object]:
+        """Return the `DecodedField.description` that all values of this type share."""
+        if name not in self._descriptions:
+            self._descriptions[name] = self.described(None, name).description
+        return self._descriptions[name]
+
+
 class RegistryDecoder:
     """Decodes keys and values with schemas from the registry. Threads may share it.
 
@@ -137,13 +168,12 @@ class RegistryDecoder:
     def decode(self, topic: str, field: str, frame: FramedField) -> DecodedField:
         """Decode a key or value. Raises InvalidData if it is bad, and Failed if the registry
         fails."""
-        schema = self.schema(topic, field, frame.schema)
-        try:
-            value, name = schema.decode(frame.payload)
-        except InvalidData as error:
-            raise InvalidData(f"The {field} does not fit schema {frame.schema}. {error}") from None
-        title = schema.type_name(frame.payload) if schema.schema_type == "JSON" else None
-        return DecodedField(value, frame.schema, schema.schema_type, name, title)
+        decoder = self.for_schema(topic, field, frame.schema)
+        return decoder.described(*decoder.decode(frame.payload))
+
+    def for_schema(self, topic: str, field: str, named: int | UUID) -> FieldDecoder:
+        """Return a decoder for the many keys or values of one schema. Raises like `schema`."""
+        return FieldDecoder(self.schema(topic, field, named), field, named)
 
     def _fetch(self, topic: str, field: str, wanted: int | UUID) -> ParsedSchema | InvalidData:
         unknown = UnknownSchema(f"The registry has no schema {wanted}.")

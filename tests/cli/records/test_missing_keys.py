@@ -23,7 +23,7 @@ class Recording:
     def __init__(self):
         self.records = []
 
-    def produce(self, topic, value, key, partition, **more):
+    def produce(self, topic, value, key, partition, *more):
         self.records.append((key, value))
 
     def __len__(self):

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import io
 import json
+import tracemalloc
+from contextlib import nullcontext
 from typing import Any
 
 import pytest
 
 from cli.commands.produce import reader
 from cli.exits import ExitCode
-from cli.records.parsing import Outgoing, TextOptions, json_records, text_records
+from cli.records.json_input import json_records
+from cli.records.parsing import Outgoing, TextOptions, text_records
 from cli.records.rendering import formatter, json_lines
 from metadata.input.files import InvalidFile
 from tests.cli.conftest import Runner
@@ -47,7 +50,7 @@ class Shown:
 
 
 def text(data: bytes, **how: Any) -> list[Outgoing]:
-    return list(text_records(io.BytesIO(data), TextOptions(**how)))
+    return [Outgoing(*each) for each in text_records(io.BytesIO(data), TextOptions(**how))]
 
 
 def test_lines_of_text() -> None:
@@ -112,6 +115,45 @@ def test_other_json_is_sent_as_it_was_written() -> None:
     for value in ('{"total": 9.50, "a":"}"}', "[1e400]", "0.10", "true", '{"text":"x"}', "{}"):
         line = f' {{ "key":42 , "value" :\t{value} }}'
         assert list(json_records(io.BytesIO(line.encode()))) == [Outgoing(b"42", value.encode())]
+
+
+def test_what_only_pythons_parser_accepts_is_sent_too() -> None:
+    line = rb'{"key": "\udbff\udfff", "value": [NaN, -Infinity, "\ud800"], "partition": 1}'
+    value = rb'[NaN, -Infinity, "\ud800"]'
+    for padding in (b"", b" " * 2**20):
+        records = list(json_records(io.BytesIO(line + padding)))
+        assert records == [Outgoing("\U0010ffff".encode(), value, partition=1)]
+
+
+def test_the_limit_on_nesting_ignores_brackets_in_strings() -> None:
+    def line(levels: int) -> io.BytesIO:
+        text = rb'"\\", "\"[[{"'
+        return io.BytesIO(b'{"value":%b}' % (b"[" * levels + text + b"]" * levels))
+
+    assert len(list(json_records(line(99)))) == 1
+    with pytest.raises(InvalidFile, match="nested too deep"):
+        list(json_records(line(100)))
+
+
+@pytest.mark.parametrize(
+    ("form", "said"),
+    [
+        (b'{"value":[%b]}', None),
+        (b"[%b]", "a JSON object is expected"),
+        (b'{"value":[%b', "not JSON"),
+        (b'{"value":[NaN,%b],"typo":1}', "'typo' is not known"),
+    ],
+)
+def test_a_long_line_takes_a_small_multiple_of_its_size(form: bytes, said: str | None) -> None:
+    line = form % b",".join([b"{}"] * 400_000)
+    tracemalloc.start()
+    try:
+        with pytest.raises(InvalidFile, match=said) if said else nullcontext():
+            list(json_records(io.BytesIO(line)))
+        peak = tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+    assert peak < 10 * len(line)
 
 
 def test_lines_of_kcat() -> None:
@@ -215,6 +257,6 @@ def test_produce_warns_once_of_timestamps_in_seconds(tmp_path, capsys, field):
     times = [1000, 1_800_000_000_000, 1_800_000_000, 1_800_000_001]
     file = tmp_path / "records"
     file.write_text("".join(f'{{"{field}": {each}}}\n' for each in times))
-    assert [each.timestamp_ms for each in reader(file, "json", TextOptions())] == times
+    assert [Outgoing(*each).timestamp_ms for each in reader(file, "json", TextOptions())] == times
     (warning,) = capsys.readouterr().err.splitlines()
     assert "record 3 seems to be in seconds" in warning

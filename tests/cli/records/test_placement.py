@@ -43,7 +43,7 @@ def fill(broker, key_hash, policy="compact"):
 
 def partitions(broker, lines=TOMBSTONES, settings=(), topic="users", count=3):
     target = Target(tuple(broker.cluster.bootstrap), 60, settings)
-    return [each.partition for each in placement.placed(iter(lines), topic, count, target)]
+    return [number for *_, number in placement.placed(iter(lines), topic, count, target)]
 
 
 def lacking(monkeypatch, operation):

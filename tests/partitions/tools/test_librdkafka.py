@@ -168,7 +168,7 @@ def test_a_missing_topic_or_partition_is_named(quorate: Runner, mock: MockCluste
 class Unanswered:
     """A producer whose records all run out of time."""
 
-    def produce(self, *record: Any, on_delivery: Any, **more: Any) -> None:
+    def produce(self, topic, value, key, partition, on_delivery) -> None:
         on_delivery(KafkaError(KafkaError._MSG_TIMED_OUT), None)
 
     def flush(self, timeout: float) -> int:
@@ -195,7 +195,7 @@ def test_records_that_were_not_answered_in_time_name_where_to_look() -> None:
 )
 def test_refused_records_name_what_topics_demand(code: int, advice: str) -> None:
     class Refused(Unanswered):
-        def produce(self, *record: Any, on_delivery: Any, **more: Any) -> None:
+        def produce(self, topic, value, key, partition, on_delivery) -> None:
             on_delivery(KafkaError(code), None)
 
     client: Any = Refused()

@@ -15,6 +15,7 @@ from cli.records import readable
 from cli.servers.console.records.chunks import FoundRecord, RecordField
 from cli.servers.console.routes import ViewRefused
 from cli.servers.console.visit import Visit
+from cli.terminal import exact_json
 from partitions.records import Record
 from partitions.registry.formats import InvalidData
 from partitions.registry.formats.schema import Warn
@@ -277,6 +278,6 @@ def _as_json(text: bytes) -> bytes:
 
 def _decoded(decoder: RegistryDecoder, topic: str, field: str, frame: FramedField) -> BySchema:
     found = decoder.decode(topic, field, frame)
-    text = json.dumps(found.value, ensure_ascii=False)
+    text = exact_json.dumps(found.value)
     kind = f"{_NAMES[found.type]} {str(found.schema)[:10]}"
     return BySchema(kind, text.encode(errors="backslashreplace"))

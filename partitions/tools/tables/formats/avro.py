@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
-import struct
 from contextlib import suppress
 from decimal import Decimal
+from functools import cache, partial
 from typing import Any, Final
 
 import pyarrow as pa
 
-from partitions.registry.formats import InvalidData, avro_data, avro_types
+from partitions.registry.formats import (
+    InvalidData,
+    avro_codecs,
+    avro_data,
+    avro_defaults,
+    avro_types,
+)
+from partitions.registry.formats.avro_readers import AvroReader, ConvertingReader, RecordReader
 from partitions.registry.formats.avro_types import Type
 from partitions.registry.formats.errors import OverLimit
 from partitions.registry.formats.limits import Budget
@@ -72,6 +79,7 @@ class AvroDecoder(BinaryDecoder):
     def __init__(self, root: Type) -> None:
         self._root = root
         self.shape = _Shapes().of(root, ())
+        self._reader = cache(lambda skipped: _Readers(skipped).of(root, ()))
 
     def _array(self, values: pa.BinaryArray, names: frozenset[str] | None) -> pa.Array:
         root, kind, array = self._root, self.shape.type, None
@@ -85,7 +93,7 @@ class AvroDecoder(BinaryDecoder):
         elif len(values) >= COLUMNS_FROM:
             array = avro_columns.decode(root, plain, values)
         if array is None:
-            rows = [_RecordDecoder(each, skipped).whole(root) for each in values.to_pylist()]
+            rows = list(map(self._reader(skipped).whole, values.to_pylist()))
             array = pa.array(rows, plain)
         array.validate(full=True)
         return array if kind == plain else array.view(kind)
@@ -98,7 +106,7 @@ def _is_json(one: Type, outer: tuple[Type, ...]) -> bool:
 class _Shapes:
     def __init__(self) -> None:
         self._count = FieldCount()
-        self._defaults = avro_data.Converter(Budget("Reading the defaults"), is_default=True)
+        self._budget = Budget("Reading the defaults")
 
     def of(self, one: Type, outer: tuple[Type, ...]) -> Shape:
         self._count.add()
@@ -128,7 +136,7 @@ class _Shapes:
         shape, default = self.of(one.type, outer), None
         with suppress(OverLimit, *MISFITS):  # Registries keep schemas with invalid defaults.
             if "default" in one.source:
-                datum = self._defaults.datum(one.type, one.source["default"])
+                datum = avro_defaults.datum(one.type, one.source["default"], self._budget)
                 value = _of_default(one.type, datum, outer)
                 default = pa.array([value], with_leaves(shape.type, bare)).view(shape.type)
         return VersionField(one.name, shape, tuple(one.aliases), default=default)
@@ -153,7 +161,7 @@ def _logical_type(one: Type) -> tuple[str, str]:
 
 
 def _of_default(one: Type, datum: Any, outer: tuple[Type, ...] | None) -> object:
-    """Convert the default value of an Avro field, as `avro_data.Converter` has parsed it, into a
+    """Convert the default value of an Avro field, as `avro_defaults.datum` has parsed it, into a
     Python value that `pa.array` accepts.
 
     `one` is the field's Avro type. `outer` lists the enclosing record types, and is None inside a
@@ -184,46 +192,28 @@ def _of_bytes(one: Type, data: bytes) -> object:
     return avro_data.bytes_text(one, data) if one.decimal or avro_data.is_uuid(one) else data
 
 
-class _RecordDecoder(avro_data.AvroDataDecoder):
-    """Decodes one Avro value into Python objects for `pa.array`, rather than for JSON."""
+class _Readers:
+    """Builds readers that give Python objects for `pa.array`, rather than for JSON.
 
-    _outer: tuple[Type, ...] = ()
-    _in_json = _is_skipping = False
+    The `skipped` fields of the outermost record are passed, but their content is not checked.
+    """
 
-    def __init__(self, payload: bytes, skipped: frozenset[str]) -> None:
-        super().__init__(payload)
+    def __init__(self, skipped: frozenset[str]) -> None:
         self._skipped = skipped
+        self._json_reader = cache(avro_codecs.json_reader)
 
-    def value(self, one: Type) -> object:
-        if self._in_json or one.kind != "record":
-            return super().value(one)
-        outer, is_json = self._outer, _is_json(one, self._outer)
-        self._outer, self._in_json = (*outer, one), is_json
-        value = self._some_fields(one) if self._skipped and not outer else super().value(one)
-        self._outer, self._in_json = outer, False
-        return json_text(value) if is_json else value
-
-    def _some_fields(self, record: Type) -> object:
-        found = {}
-        for each in record.fields:
-            self._is_skipping = each.name in self._skipped
-            found[each.name] = self.value(each.type)
-        return found
-
-    def _scalar(self, one: Type) -> object:
-        if self._in_json:
-            return super()._scalar(one)
-        if one.kind in ("int", "long"):
-            return self._long()
-        if one.kind in ("bytes", "fixed"):
-            data = self._take(one.size if one.kind == "fixed" else self._long())
-            return None if self._is_skipping else _of_bytes(one, data)
-        if one.kind == "float":
-            return struct.unpack("<f", self._take(4))[0]
-        if one.kind == "double":
-            return struct.unpack("<d", self._take(8))[0]
-        return super()._scalar(one)
-
-    def _string(self) -> str:
-        data = self._take(self._long())
-        return "" if self._is_skipping else data.decode()
+    def of(self, one: Type, outer: tuple[Type, ...], is_used: bool = True) -> AvroReader:
+        if _is_json(one, outer):
+            return ConvertingReader(self._json_reader(one, is_strict=is_used), json_text)
+        if one.kind == "record":
+            record = RecordReader()
+            for each in one.fields:
+                is_skipped = not outer and each.name in self._skipped
+                record.add(each.name, self.of(each.type, (*outer, one), is_used and not is_skipped))
+            return record
+        if one.kind in ("union", "array", "map"):
+            inner = [self.of(each, outer, is_used) for each in one.inner]
+            return avro_codecs.composite_reader(one, inner, is_used)
+        is_converted = is_used and one.kind in ("bytes", "fixed")
+        convert = partial(_of_bytes, one) if is_converted else None
+        return avro_codecs.converted_reader(one, is_used, convert)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import json
+import io
 import re
 from collections import Counter
 from datetime import datetime
@@ -11,7 +11,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from cli.records.parsing import _record
+from cli.records.json_input import json_records
+from cli.records.parsing import Outgoing
 from cli.records.partitioners import murmur2
 from cli.servers.console import paging
 from cli.servers.console.records import decoding
@@ -209,7 +210,7 @@ async def test_a_sent_record_is_downloaded_exactly(tab):
     assert "not hex" in await refused(tab, RECORDS, value="xy", value_encoding="hex")
     assert (await tab.get(f"{RECORDS}/1/0/key")).body == b"\xff\x00"
     lines = (await tab.get("/topics/t/download")).text.splitlines()
-    read = [_record(json.loads(line), line, "strict") for line in lines]
+    read = [Outgoing(*each) for each in json_records(io.BytesIO("\n".join(lines).encode()))]
     assert [(x.key, x.value) for x in read] == [(b"\xff\x00", b"a\nb"), (b"gone", None)]
     assert list(read[0].headers) == [("h", b" 1=2")]
     assert (await tab.get("/topics/t/download?range=1:1-1")).text.splitlines() == lines[1:]

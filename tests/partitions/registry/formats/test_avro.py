@@ -272,3 +272,19 @@ def test_what_java_drops_or_sorts_makes_no_difference() -> None:
         parsed("AVRO", {"type": "int", "p": [dict.fromkeys(keys, 1)]}) for keys in ("ab", "ba")
     )
     assert (one.canonical == other.canonical, one.normalized == other.normalized) == (False, True)
+
+
+def test_nesting_has_the_same_limit_for_writing_and_reading():
+    fields = [{"name": "next", "type": ["null", "Link"]}]
+    schema = formats.parse(
+        "AVRO", json.dumps({"type": "record", "name": "Link", "fields": fields}), {}
+    )
+
+    def chain(links):
+        return b'{"next": ' * links + b"null" + b"}" * links
+
+    assert json.dumps(schema.decode(schema.encode(chain(320))).value).encode() == chain(320)
+    with pytest.raises(formats.InvalidData, match="nested too deeply"):
+        schema.encode(chain(321))
+    with pytest.raises(formats.InvalidData, match="nested too deeply"):
+        schema.decode(b"\2" * 320 + b"\0")

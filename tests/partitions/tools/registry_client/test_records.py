@@ -8,7 +8,8 @@ from uuid import UUID
 
 import pytest
 
-from cli.records.parsing import TextOptions, json_records, schema_records
+from cli.records.json_input import json_records
+from cli.records.parsing import TextOptions, text_records
 from cli.shared_options import Target
 from metadata.input.files import InvalidFile
 from partitions.tools.client_settings.registries import RegistrySettings
@@ -116,8 +117,8 @@ def test_a_message_is_chosen_by_its_name(client, registry):
 def test_lines_that_do_not_fit_are_named(client, tmp_path):
     schemas = {"value": encoder(client, "t", "value", "latest", None)}
     (path := tmp_path / "lines").write_text(f'{json.dumps(VALUE)}\n\n{{"item": 1}}\n')
-    records = schema_records(path, TextOptions(), schemas)
-    assert next(records).value == TEA
+    records = text_records(path, TextOptions(), schemas)
+    assert next(records)[1] == TEA
     with pytest.raises(
         InvalidFile, match=r"line 3: the value does not fit schema 7\. .* item is 1"
     ):

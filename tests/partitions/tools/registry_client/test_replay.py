@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from cli.records.parsing import json_records
+from cli.records.json_input import json_records
 from metadata.input.files import InvalidFile
 from partitions.tools.registry_client.client import RegistryClient
 from partitions.tools.registry_client.connecting import registry_of
@@ -33,9 +33,9 @@ def replayed(registry, kind, versions, choice="latest", message=None, warn=pytes
     }
     line = json.dumps({"value": {"n": 1}, "value_schema": described}) + "\n"
     encoder = RegistryEncoder(client, "t", "value", choice, message, warn)
-    *_, last = json_records(io.BytesIO(line.encode() * 20), {"value": encoder})
+    *_, (_, value, *_) = json_records(io.BytesIO(line.encode() * 20), {"value": encoder})
     assert len(registry.requests) <= len(versions) + 1
-    found = RegistryDecoder(client).decode("t", "value", frame_of(last.value))
+    found = RegistryDecoder(client).decode("t", "value", frame_of(value))
     return found.schema, found.name or found.title or found.value
 
 
