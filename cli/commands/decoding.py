@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.records.rendering import HeaderReader, headers_of
 from cli.shared_options import Target, is_given
 from partitions.tools.errors import Invalid
 
@@ -21,9 +20,7 @@ decode_option = click.option(
 )
 
 
-def decoding_if(
-    is_wanted: bool, target: Target, headers: HeaderReader = headers_of
-) -> Decoding | None:
+def decoding_if(is_wanted: bool, target: Target) -> Decoding | None:
     """Return a decoder for records if --decode was given, and otherwise None.
 
     The schema libraries are imported only when they are needed. Raises Invalid if --schema-registry
@@ -32,7 +29,7 @@ def decoding_if(
     if is_wanted:
         from cli.records.decoding import Decoding
 
-        return Decoding(target, headers)
+        return Decoding(target)
     if is_given("schema_registry"):
         raise Invalid("--schema-registry is only used with --decode")
     return None

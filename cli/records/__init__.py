@@ -4,7 +4,8 @@
 record, and `rendering` writes both forms. `decoding` decodes keys and values by their schemas.
 `placement` follows the one of the `partitioners` that has placed a compacted topic's keys.
 
-`ranges` finds the offsets that `quorate consume` reads, and `group_reader` reads in a consumer
-group. `filters` selects records, for the console too, with the help of `conditions` and `readable`;
-`selecting` applies a filter to librdkafka's messages.
+`ranges` finds the offsets that `quorate consume` reads, and `partition_reader` reads them. In a
+consumer group, `group_consuming` runs a `group_reader`, and `group_messages` converts what
+librdkafka delivers. Both ways end in `printing`. `filters` selects records, for the console too,
+with the help of `conditions` and `readable`; `selecting` applies a filter for `quorate consume`.
 """

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import math
 import operator
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from decimal import Decimal
 from typing import Any, Final
 
@@ -41,18 +42,26 @@ class Condition:
         is_quoted = len(wanted) > 1 and wanted[0] == wanted[-1] and wanted[0] in "\"'"
         self._text = wanted[1:-1] if is_quoted else wanted
         self._number = _number(self._text)
+        self._float = math.nan if self._number is None else float(self._number)
+        self._order = _ORDERS.get(self._operator)
+        self.member = path[0] if path else ""
+        """The member of the document in which the path begins, if it has one."""
 
     def holds(self, document: object) -> bool:
         """Evaluate the condition on parsed JSON. No condition holds for a missing field, not even
         `!=`."""
-        values = list(self._values(document))
+        values = self._values(document)
         if self._operator == "!=":
             return bool(values) and not any(map(self._equals, values))
-        return any(map(self._matches, values))
+        for value in values:  # noqa: SIM110 - a generator costs more than the test
+            if self._matches(value):
+                return True
+        return False
 
-    def _values(self, document: object) -> Iterator[object]:
-        """Yield the scalar values at the condition's path. This avoids recursion, because producers
-        choose how deeply their documents nest."""
+    def _values(self, document: object) -> list[object]:
+        """Return the scalar values at the condition's path. This avoids recursion, because
+        producers choose how deeply their documents nest."""
+        found: list[object] = []
         waiting = [(document, 0)]
         while waiting:
             node, depth = waiting.pop()
@@ -66,7 +75,8 @@ class Condition:
                 if name is not None and name in node:
                     waiting.append((node[name], depth + 1))
             elif name is None:
-                yield node
+                found.append(node)
+        return found
 
     def _equals(self, value: object) -> bool:
         if isinstance(value, str | bool) or value is None:
@@ -76,10 +86,12 @@ class Condition:
     def _matches(self, value: object) -> bool:
         if self._operator == "~":
             return self._text.lower() in _text(value).lower()
-        if (order := _ORDERS.get(self._operator)) is None:
+        if (order := self._order) is None:
             return self._equals(value)
         if self._number is None:  # Texts are in order too, which suits dates.
             return isinstance(value, str) and order(value, self._text)
+        if type(value) is float and value != self._float and math.isfinite(value):
+            return order(value, self._float)  # Rounding keeps the order of numbers that differ.
         number = _number(_text(value))  # Protobuf's JSON has large numbers as strings.
         return number is not None and order(number, self._number)
 

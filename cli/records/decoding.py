@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final
+from typing import Final
 
-from cli.records.rendering import HeaderReader
+from cli.records.rendering import Decoded
 from cli.terminal.output import note
 from partitions.records import Record
+from partitions.records.unpacking import PartitionRecords
 from partitions.registry.formats import InvalidData
 from partitions.tools.admin.connecting import run
 from partitions.tools.admin.queues.dead_letters import topic_of
@@ -24,9 +25,6 @@ from partitions.tools.registry_client.serdes import (
 )
 from partitions.tools.target import Target
 
-if TYPE_CHECKING:
-    from confluent_kafka import Message
-
 WARNINGS_MAX: Final = 10
 
 
@@ -37,28 +35,20 @@ class Decoding:
     warning.
     """
 
-    def __init__(self, target: Target, headers: HeaderReader) -> None:
+    def __init__(self, target: Target) -> None:
         self._decoder = RegistryDecoder(RegistryClient(registry_of(target)))
         self._final_topic = cache(lambda topic: run(target, final_topic, topic))
-        self._headers = headers
         self._warned: set[tuple[str, str, object]] = set()
         self._has_warned_of_fields = False
         self._failed = 0
 
-    def __call__(self, message: Message, field: str) -> tuple[object, dict[str, Any]] | None:
-        """Decode a message's "key" or "value". Return it as JSON types with a description of its
-        schema, or None if it has no schema or cannot be decoded."""
-        data = message.key() if field == "key" else message.value()
-        if not isinstance(data, bytes):
-            return None
-        record = Record(
-            message.offset() or 0, key=data, value=data, headers=tuple(self._headers(message))
-        )
-        return self.of_record(message.topic() or "", message.partition() or 0, record, field)
+    def __call__(self, records: PartitionRecords, field: str) -> list[Decoded]:
+        """Decode each record's "key" or "value", as `of_record` does."""
+        topic, partition = records.topic, records.partition
+        rows = range(len(records))
+        return [self.of_record(topic, partition, records.record(row), field) for row in rows]
 
-    def of_record(
-        self, topic: str, partition: int, record: Record, field: str
-    ) -> tuple[object, dict[str, Any]] | None:
+    def of_record(self, topic: str, partition: int, record: Record, field: str) -> Decoded:
         """Decode a record's "key" or "value" by its registered schema. Return it as JSON types with
         a description of the schema, or None if it has no schema or cannot be decoded."""
         if (frame := _frame(record, field)) is None:

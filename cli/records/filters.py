@@ -9,16 +9,16 @@ from __future__ import annotations
 
 import json
 import re
+import typing
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from typing import Final, Protocol
+from typing import Any, Final, Protocol
 
 from cli.records import readable
 from cli.records.conditions import Condition
 from partitions.records import Record
+from partitions.records.unpacking import Headers, PartitionRecords
 from partitions.tools.errors import PreconditionFailed
-from partitions.wire.errors import MalformedFrame
-from partitions.wire.varints import read_uvarint
 
 CHARACTERS_MAX: Final = 1000
 CONDITIONS_MAX: Final = 20
@@ -32,9 +32,9 @@ _LATIN1: Final = 2
 """Latin-1 in RE2's enum of encodings, which its type stubs lack."""
 _PUNCTUATION: Final = re.compile(r"([{}\[\]:,])")
 _JSON_STARTS: Final = (b"{", b"[", b'"')
-_RECORD_HEAD: Final = re.compile(rb"(?:[\x80-\xff]{0,9}[\x00-\x7f]){4}")
-"""The start of an encoded record: its attributes, and the varints of its timestamp, its offset and
-its key's length."""
+_UNDECODED: Final = (b"\0", b"\xff")
+"""Data with a schema id begins with a zero byte, and a binary integer with one of these."""
+_ESCAPED_ASCII: Final = tuple([b"\\u00%d" % digit for digit in range(3, 8)])
 _MISSING: Final = object()
 
 Test = Callable[[bytes], object]
@@ -54,12 +54,29 @@ class Selector(Protocol):
     def is_empty(self) -> bool:
         """Return whether the selector has no criteria, and so matches every record."""
 
-    def may_be_in(self, records: bytes) -> bool:
-        """Return False if none of these encoded records can match. This check is much faster than
-        decoding them."""
+    def candidates(self, records: PartitionRecords) -> Sequence[int]:
+        """Return the rising indexes of the records that may match. This is much faster than asking
+        `wants` for each."""
 
     def wants(self, record: Record) -> bool:
         """Return whether the record matches."""
+
+
+class _Side:
+    """The conditions on the keys, or those on the values."""
+
+    def __init__(self, name: str, conditions: list[Condition]) -> None:
+        self.name = name
+        self.conditions = conditions
+        self.members: Callable[[bytes], object] | None = None
+        """Parses only those members of a JSON object that the conditions name."""
+        names = [each.member for each in conditions]
+        if all(name and name.isprintable() for name in names):
+            from msgspec.json import Decoder
+
+            typed_dict: Any = typing.TypedDict
+            shape = typed_dict("Members", dict.fromkeys(names, object), total=False)
+            self.members = Decoder(shape).decode
 
 
 class RecordFilter:
@@ -84,27 +101,34 @@ class RecordFilter:
         if len(fields) > CONDITIONS_MAX:
             raise InvalidPattern(f"A filter may have at most {CONDITIONS_MAX} conditions.")
         try:
-            self._conditions = [Condition(text) for text in fields]
+            conditions = [Condition(text) for text in fields]
         except ValueError as error:
             raise InvalidPattern(str(error)) from None
         tests = [(_pattern if regex else _text)(text) if text else None for text in texts]
         self._anywhere, self._key, self._value, self._header = tests
         self._decode = decode
-        self._words = [] if regex else [_longest_word(text) for text in texts if text]
+        self._word = b"" if regex else max([_longest_word(text) for text in texts], key=len)
+        self._sides = [
+            _Side(name, own)
+            for name in ("key", "value")
+            if (own := [each for each in conditions if each.side == name])
+        ]
         self.is_empty = not any(texts) and not fields
 
-    def may_be_in(self, records: bytes) -> bool:
-        """Check quickly whether any of these encoded records could match the filter, without
-        decoding them.
+    def candidates(self, records: PartitionRecords) -> Sequence[int]:
+        """Return the indexes of the records that have the longest word of the search texts, or that
+        could have it after decoding."""
+        if not self._word:
+            return range(len(records))
+        rows = _rows_with(self._word, records.values) | _rows_with(self._word, records.keys)
+        if any(records.headers):
+            rows |= _rows_with(self._word, [_joined(each) for each in records.headers])
+        return sorted(rows)
 
-        Return False if the longest word of some search text occurs nowhere in the bytes. Records
-        that have a schema or hold serialized numbers could match only after decoding, so for these
-        the result is True.
-        """
-        if not any(self._words):
-            return True
-        lowered = records.lower()
-        return all(word in lowered for word in self._words) or _may_need_decoding(records)
+    def select(self, records: PartitionRecords) -> PartitionRecords:
+        """Return the records that match."""
+        rows = self.candidates(records)
+        return records.select([row for row in rows if self.wants(records.record(row))])
 
     def wants(self, record: Record) -> bool:
         """Return whether the record contains all the texts, and meets all the conditions."""
@@ -120,13 +144,13 @@ class RecordFilter:
             or _in_headers(test, record)
         ):
             return False
-        documents: dict[str, object] = {}
-        for condition in self._conditions:
-            if condition.side not in documents:
-                documents[condition.side] = self._document(record, condition.side)
-            document = documents[condition.side]
-            if document is _MISSING or not condition.holds(document):
+        for side in self._sides:
+            document = self._document(record, side)
+            if document is _MISSING:
                 return False
+            for condition in side.conditions:
+                if not condition.holds(document):
+                    return False
         return True
 
     def _has(self, test: Test, record: Record, side: str) -> bool:
@@ -147,14 +171,19 @@ class RecordFilter:
             for form in (readable.without_needless_escapes, readable.unescaped):
                 yield form(text).encode(errors="replace")
 
-    def _document(self, record: Record, side: str) -> object:
-        data = record.key if side == "key" else record.value
+    def _document(self, record: Record, side: _Side) -> object:
+        data = record.key if side.name == "key" else record.value
         if data is None:
             return None
         if len(data) > READ_BYTES_MAX:
             return _MISSING
-        if self._decode is not None and (decoded := self._decode(record, side)):
+        if self._decode is not None and (decoded := self._decode(record, side.name)):
             return decoded[0]
+        if side.members is not None and data.startswith(b"{"):
+            try:
+                return side.members(data)
+            except (ValueError, RecursionError):
+                pass  # It is text, or has what only Python's JSON allows, such as NaN.
         if (number := readable.integer(data)) is not None:
             return number
         text = data.decode(errors="replace")
@@ -163,27 +192,35 @@ class RecordFilter:
         return text
 
 
-def _may_need_decoding(records: bytes) -> bool:
-    """Return whether these encoded records may have a key, value or header that must be decoded
-    before a text search: a binary integer, or data with a schema id.
+def _rows_with(word: bytes, column: list[bytes | None]) -> set[int]:
+    """Return the indexes of the items that have `word` in any case, or that may need decoding."""
+    items = [each or b"" for each in column]
+    data = b"\n".join(items)
+    if word.islower():
+        data = data.lower()
+    signs = [word, *_UNDECODED]
+    if data.find(b"\\") >= 0:
+        signs += _ESCAPED_ASCII
+    rows: set[int] = set()
+    for sign in signs:
+        row = end = 0
+        at = data.find(sign)
+        while at >= 0:
+            while end <= at:
+                end += len(items[row]) + 1
+                row += 1
+            rows.add(row - 1)
+            at = data.find(sign, end)
+    return rows
 
-    The test looks for a zero byte, with which both begin, and for 0xffff, with which a negative
-    integer begins. It ignores zeros in a record's fields before the key, and in its last byte,
-    which is zero if it has no headers.
-    """
-    if b"\xff\xff" in records or b"_schema_id" in records:
-        return True
-    end = 0
-    while end < len(records):
-        try:
-            zigzag_length, start = read_uvarint(records, end)
-        except (IndexError, MalformedFrame):
-            return True  # Decoding the records reports the damage.
-        end = start + (zigzag_length >> 1)
-        head = _RECORD_HEAD.match(records, start, end)
-        if head is None or records.find(0, head.end(), end - 1) >= 0:
-            return True
-    return False
+
+def _joined(headers: Headers) -> bytes | None:
+    """Return headers as one text. A zero stands for one that says that the record has a schema."""
+    parts = []
+    for name, value in headers:
+        parts.append(b"\0" if name.endswith("_schema_id") else name.encode("utf-8", "replace"))
+        parts.append(value or b"")
+    return b"=".join(parts)
 
 
 def _in_headers(test: Test, record: Record) -> bool:
@@ -196,7 +233,7 @@ def _in_headers(test: Test, record: Record) -> bool:
 
 
 def _longest_word(text: str) -> bytes:
-    """Return the text's longest run of ASCII letters and digits, which no JSON writer escapes."""
+    """Return the text's longest run of ASCII letters and digits, which JSON rarely escapes."""
     words: list[str] = re.findall("[A-Za-z0-9]+", text)
     return max(words, key=len, default="").lower().encode()
 

@@ -22,12 +22,8 @@ COMMIT_S = 1.0
 COMMITTED_S = 5.0
 """The longest wait for the offsets that the group has committed."""
 RECORDS_PER_POLL = 1000
-RESET_SETTINGS = ("auto.offset.reset", "topic.auto.offset.reset")
-"""librdkafka's two names for where to start without a valid committed offset."""
 _EARLIEST = ("earliest", "smallest", "beginning")
 
-Wants = Callable[["Message"], bool]
-"""A function of this type returns whether a record is to be printed."""
 Search = Callable[[dict[TopicAndPartition, int], dict[TopicAndPartition, range]], ReadEnds]
 """A function of this type looks for final records after a read's ends, without waiting for them."""
 
@@ -36,7 +32,7 @@ class GroupReader:
     """Consumes in a group, and commits a record only after it was printed.
 
     Each partition's offset moves through three stages: `_yielded` when `batches` hands a record
-    out, `_printed` when `settled` sees that the caller has finished the batch, and `_committed`
+    out, `_printed` when the caller has finished the batch, and `_committed`
     when the coordinator confirms the commit. So a crash may print records twice, but skips none.
     """
 
@@ -51,17 +47,16 @@ class GroupReader:
         count: int | None,
         until_end: bool,
         commit: bool,
-        wants: Wants | None = None,
         patience_s: float = DEFAULT_PATIENCE_S,
     ) -> None:
         """`start` is a value of `auto.offset.reset`, and applies to partitions without a committed
         offset. The user's client settings must not override it."""
         self.group = group
         self.topics = topics
-        self.ends = until_end or count is not None
+        self.overtaken: set[TopicAndPartition] = set()
+        """The partitions in which records were deleted after this member had begun to read."""
         self._start = start
         self._left = count
-        self._wants = wants
         self._until_end = until_end
         self._commits = commit
         self._assigned: set[TopicAndPartition] | None = None
@@ -75,13 +70,15 @@ class GroupReader:
         """For each partition, the offset of a final record that a transaction has held back."""
         self._patience_s = patience_s
         self._patience_ends: float | None = None
+        self._next: dict[TopicAndPartition, int] = {}
+        """The offset after the last record or end that each partition has delivered."""
         self._yielded: dict[TopicAndPartition, int] = {}
         self._printed: dict[TopicAndPartition, int] = {}
         """The offset after the last printed record of each partition."""
         self._sent: dict[TopicAndPartition, int] = {}
         """The offsets of the last asynchronous commit, whose result is unknown."""
         self._committed: dict[TopicAndPartition, int] = {}
-        self._inherited: dict[TopicAndPartition, int] | None = None
+        self._inherited: dict[TopicAndPartition, TopicPartition] | None = None
         self._when = time.monotonic()
 
     def settings(self) -> dict[str, Any]:
@@ -113,12 +110,17 @@ class GroupReader:
             batch = []
             for event in arrived(client, wanted):
                 partition = (event.topic() or "", event.partition() or 0)
+                offset = event.offset() or 0
                 if is_record(event):
+                    if self._next.get(partition) != offset:
+                        self._check_gap(client, partition, offset)
                     batch.append(event)
                     self._at_end.pop(partition, None)
-                    self._yielded[partition] = (event.offset() or 0) + 1
+                    self._yielded[partition] = self._next[partition] = offset + 1
                 elif event.error() is not None and self._is_end(event):
-                    self._reach_end(client, partition, event.offset() or 0)
+                    self._check_gap(client, partition, offset)
+                    self._next[partition] = offset
+                    self._reach_end(client, partition, offset)
             for partition in {*self._yielded, *self._at_end} - self._high_watermarks.keys():
                 _, self._high_watermarks[partition] = fetched_watermarks(client, partition)
             # Busy partitions may never all be at their present ends, so the first end counts.
@@ -134,24 +136,11 @@ class GroupReader:
             if self._commits and time.monotonic() - self._when > COMMIT_S:
                 self._commit_some(client)
 
-    def matching(self, source: Iterator[list[Message]]) -> Iterator[list[Message]]:
-        """Yield each list of records from `source` without those that the user's filter rejects.
-
-        Rejected records do not count towards `--count`, but their offsets are committed like those
-        of printed records.
-        """
-        for batch in source:
-            wanted = batch if self._wants is None else list(filter(self._wants, batch))
-            if self._left is not None:
-                self._left += len(batch) - len(wanted)
-            yield wanted
-
-    def settled(self, source: Iterator[list[Message]]) -> Iterator[list[Message]]:
-        """Yield each list of records from `source` unchanged. When the caller asks for the next
-        list, the previous one counts as printed, so its offsets may be committed."""
-        for batch in source:
-            yield batch
-            self.printed_all()
+    def skipped(self, count: int) -> None:
+        """Record that the user's filter has rejected `count` records. They do not count towards
+        `--count`, but their offsets are committed like those of printed records."""
+        if self._left is not None:
+            self._left += count
 
     def printed_all(self) -> None:
         """Record that all records handed to the caller so far have been printed, so that their
@@ -243,18 +232,40 @@ class GroupReader:
         self._at_end[partition] = end
         passed = self._yielded.get(partition, end)
         if partition not in self._yielded and self._commits and end:
-            passed = self._inherited_offsets(client).get(partition, end)
+            commit = self._inherited_commits(client).get(partition)
+            # Binary metadata looks empty if its first byte is zero. Empty metadata is None.
+            if commit is not None and commit.metadata is None:
+                passed = commit.offset
         # librdkafka only applies `auto.offset.reset` if its position is not in the log.
         log_start, _ = fetched_watermarks(client, partition)
         may_have_jumped = self._start.lower() not in _EARLIEST and not 0 <= log_start <= passed
         if end > passed and not may_have_jumped:
             self._yielded[partition] = end
 
-    def _inherited_offsets(self, client: Consumer) -> dict[TopicAndPartition, int]:
+    def _check_gap(self, client: Consumer, partition: TopicAndPartition, offset: int) -> None:
+        """Warn if the consumer has come to `offset` past records that are deleted.
+
+        librdkafka jumps over those without an event. Markers and compaction leave gaps too, but
+        not before the log's start.
+        """
+        log_start, _ = fetched_watermarks(client, partition)
+        expected = self._next.get(partition)
+        if expected is None and log_start > 0:
+            commit = self._inherited_commits(client).get(partition)
+            expected = None if commit is None else commit.offset
+        if expected is None or not 0 <= expected < min(offset, log_start):
+            return
+        if partition in self._next:
+            self.overtaken.add(partition)
+        note(
+            f"quorate: warning: records of {partition[0]} partition {partition[1]} were deleted "
+            f"before they could be read: the offsets {expected} to {offset - 1} are skipped"
+        )
+
+    def _inherited_commits(self, client: Consumer) -> dict[TopicAndPartition, TopicPartition]:
         """Return the group's committed offsets, which are asked for once in each assignment.
 
-        An offset is negative if there is no commit. It is missing if its commit has metadata, or if
-        the coordinator has not told it.
+        An offset is negative if there is no commit, and missing if the coordinator has not told it.
         """
         from confluent_kafka import KafkaException, TopicPartition
 
@@ -263,9 +274,7 @@ class GroupReader:
             asked = [TopicPartition(*partition) for partition in self._assigned or ()]
             with suppress(KafkaException):
                 found = client.committed(asked, timeout=COMMITTED_S) if asked else []
-                # Binary metadata looks empty if its first byte is zero. Empty metadata is None.
-                plain = [each for each in found if not each.error and each.metadata is None]
-                self._inherited = {(each.topic, each.partition): each.offset for each in plain}
+                self._inherited = {(x.topic, x.partition): x for x in found if not x.error}
         return self._inherited
 
     def _is_end(self, event: Message) -> bool:
@@ -307,6 +316,7 @@ class GroupReader:
                 "other members read some records again"
             )
         for topic_partition in partitions:
+            self._next.pop((topic_partition.topic, topic_partition.partition), None)
             self._yielded.pop((topic_partition.topic, topic_partition.partition), None)
             self._printed.pop((topic_partition.topic, topic_partition.partition), None)
             self._committed.pop((topic_partition.topic, topic_partition.partition), None)

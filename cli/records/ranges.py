@@ -3,41 +3,30 @@
 from __future__ import annotations
 
 import heapq
-import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
-from itertools import islice
-from typing import TYPE_CHECKING, NamedTuple
+from itertools import islice, repeat
+from typing import NamedTuple
 
 from cli.terminal.output import note
-from partitions import client as own
-from partitions.client.offsets import EARLIEST, LATEST
-from partitions.client.read_ends import times_between
-from partitions.tools.admin.connecting import run
+from partitions.client import Client, TopicPartition
+from partitions.client.ranges import TimeRange
+from partitions.records.unpacking import PartitionRecords
 from partitions.tools.admin.open_transactions import lacking_ends, read_ends
-from partitions.tools.admin.topic_partitions import TopicAndPartition, positions
-from partitions.tools.librdkafka import clients
-from partitions.tools.librdkafka.messages import arrived, fetched_watermarks
-from partitions.tools.notices import waiting
-from partitions.tools.target import Target
+from partitions.tools.admin.topic_partitions import TopicAndPartition
+from partitions.tools.reading.bounds import bounds_of
 
-if TYPE_CHECKING:
-    from confluent_kafka import Consumer, Message
-
-POLL_S = 0.2
-REFRESH_S = 2.0
-FETCH_AT_END_S = 5.0
-"""The longest wait for the fetches that tell the high watermarks."""
+RESET_SETTINGS = ("auto.offset.reset", "topic.auto.offset.reset")
+"""librdkafka's two names for where to go on without a valid offset."""
 LAST_MAX = 1_000_000
 CANDIDATES_MAX = 100_000
 """To find the N newest records for `consume --last N`, the last N of every partition are read.
 Partitions are read in groups with at most this many such records in total, or singly if N is
 larger."""
 
-Ranges = dict[TopicAndPartition, range]
-Reader = Callable[[Ranges], Iterable["Message"]]
-Candidate = tuple[int, int, TopicAndPartition]
+Ranges = dict[TopicPartition, range]
+Reader = Callable[[Ranges], Iterable[PartitionRecords]]
+Candidate = tuple[int, int, TopicPartition]
 """A candidate for the newest records is a record's timestamp, offset and partition."""
 
 
@@ -56,11 +45,9 @@ class RecordSelection(NamedTuple):
     lateness_ms: int | None = None
 
     @property
-    def stop_ms(self) -> int | None:
-        """Return the timestamp at which reading a partition stops, or None to search to its end."""
-        if self.until_ms is None or self.lateness_ms is None:
-            return None
-        return min(self.until_ms + self.lateness_ms, 2**63 - 1)
+    def times(self) -> TimeRange:
+        """Return the times of the selected records."""
+        return TimeRange(self.since_ms, self.until_ms, self.lateness_ms)
 
     @property
     def ends(self) -> bool:
@@ -74,16 +61,10 @@ class RecordSelection(NamedTuple):
         return self.last is not None or (isinstance(self.offset, int) and self.offset < 0)
 
     @property
-    def follows_log_start(self) -> bool:
-        """Return whether the read ends, and starts at offsets that the user has not named. Such a
-        read may begin later if records were deleted after it has looked up those offsets."""
-        names_offset = isinstance(self.offset, int) and self.offset >= 0
-        return self.ends and not names_offset
-
-
-def partition_of(message: Message) -> TopicAndPartition:
-    """Return the topic and partition of a librdkafka record or event."""
-    return message.topic() or "", message.partition() or 0
+    def names_offset(self) -> bool:
+        """Return whether the user has named the first offset. Any other read begins later if its
+        first records are deleted before it can fetch them."""
+        return isinstance(self.offset, int) and self.offset >= 0
 
 
 class ReadPlan(NamedTuple):
@@ -94,50 +75,41 @@ class ReadPlan(NamedTuple):
     consume new records."""
     unstable: Ranges
     """Those from an open transaction on, which may have final records."""
-    ends: dict[TopicAndPartition, int]
+    ends: dict[TopicPartition, int]
     """The last stable offsets."""
 
 
-def ranges_of(
-    client: Consumer, partitions: list[TopicAndPartition], wanted: RecordSelection, target: Target
+async def ranges_of(
+    client: Client, partitions: list[TopicPartition], wanted: RecordSelection, *, committed: bool
 ) -> ReadPlan:
     """Return the already written offsets that the selection `wanted` covers."""
-    # Get the end offsets before looking up the times. In the other order, a record that arrives in
-    # between would be found by neither, and be skipped.
-    logs = _watermarks_of_all(client, partitions, target)
-    ends = {partition: end for partition, (_, end) in logs.items()}
-    highs = dict(ends)
-    if wanted.ends and wanted.offset != "latest" and _reads_committed(target):
-        highs = _high_watermarks(client, ends, target)
-        # A high watermark that was asked for later may be ahead without any transaction.
-        if behind := [partition for partition in ends if ends[partition] < highs[partition]]:
-            ends |= listed_offsets(client, behind, LATEST, target)
-    since, stops = (
-        _at(time_ms, partitions, target) for time_ms in (wanted.since_ms, wanted.stop_ms)
-    )
+    bounds = await bounds_of(client, partitions, wanted.times, committed=committed)
     ranges, unstable = {}, {}
-    for partition, (low, _) in logs.items():
-        end, high = ends[partition], max(ends[partition], highs[partition])
+    for partition, (first, end, high, timely) in bounds.items():
         if wanted.since_ms is not None:
-            start = since.get(partition, high)
+            start = timely.start
         elif isinstance(wanted.offset, str):
-            start = low if wanted.offset == "earliest" else end
+            start = first if wanted.offset == "earliest" else end
         else:
-            start = wanted.offset if wanted.offset >= 0 else max(low, end + wanted.offset)
-        stop = min(high, stops.get(partition, high))
-        ranges[partition] = range(start, min(end, stop) if low < end else 0)
-        if rest := range(max(start, end), stop):
+            start = wanted.offset if wanted.offset >= 0 else max(first, end + wanted.offset)
+        stop = min(high, timely.stop)
+        ranges[partition] = range(start, min(end, stop) if first < end else 0)
+        if wanted.offset != "latest" and (rest := range(max(start, end), stop)):
             unstable[partition] = rest
-    if isinstance(wanted.offset, int):
-        short = [each for each in partitions if wanted.offset > max(ends[each], highs[each])]
+    if isinstance(wanted.offset, int) and wanted.ends:
+        short = [each for each in partitions if wanted.offset > bounds[each].high]
         if short:
-            which = f"partition{'s' * (len(short) > 1)} {named(short, len(wanted.topics) > 1)}"
+            which = f"partition{'s' * (len(short) > 1)} {_named(short, len(wanted.topics) > 1)}"
             note(f"quorate: {which} end{'s' * (len(short) == 1)} before offset {wanted.offset}")
-    return ReadPlan(ranges, unstable, ends)
+    return ReadPlan(ranges, unstable, {each: own.end for each, own in bounds.items()})
 
 
-def released(
-    plan: ReadPlan, wanted: RecordSelection, target: Target, on_step: Callable[[], object]
+async def released(
+    client: Client,
+    plan: ReadPlan,
+    wanted: RecordSelection,
+    patience_s: float,
+    on_step: Callable[[], object],
 ) -> tuple[Ranges, dict[TopicAndPartition, int]]:
     """Wait for the open transactions that hold back final records of the selection.
 
@@ -146,8 +118,8 @@ def released(
     """
     if not plan.unstable:
         return {}, {}
-    times = times_between(wanted.since_ms, wanted.until_ms)
-    found = run(target, read_ends, plan.ends, plan.unstable, target.patience_s, times, on_step)
+    times = wanted.times.timestamps
+    found = await read_ends(client, plan.ends, plan.unstable, patience_s, times, on_step)
     further: Ranges = {
         partition: range(offsets.start, min(offsets.stop, end))
         for partition, end in found.ends.items()
@@ -166,50 +138,10 @@ def extended(plan: ReadPlan, further: Ranges, wanted: RecordSelection) -> Ranges
     return ranges
 
 
-def _reads_committed(target: Target) -> bool:
-    return dict(target.client_settings).get("isolation.level", "").lower() != "read_uncommitted"
-
-
-def _high_watermarks(
-    client: Consumer, ends: dict[TopicAndPartition, int], target: Target
-) -> dict[TopicAndPartition, int]:
-    """Fetch once at each partition's end, and return the high watermarks of the responses.
-
-    librdkafka lists only last stable offsets for a reader of committed records, and a second
-    consumer would cost connections, threads and a login. Our own client asks for those that the
-    fetches leave unknown.
-    """
-    from confluent_kafka import KafkaException, TopicPartition
-
-    unanswered = set(ends)
-    deadline = time.monotonic() + min(target.timeout_s, FETCH_AT_END_S)
-    client.assign([TopicPartition(*partition, end) for partition, end in ends.items()])
-    with suppress(KafkaException):
-        while unanswered and time.monotonic() < deadline:
-            unanswered.difference_update(map(partition_of, arrived(client, len(ends))))
-    high_watermarks = {partition: fetched_watermarks(client, partition)[1] for partition in ends}
-    client.assign([])
-    if unknown := [own.TopicPartition(*p) for p, high in high_watermarks.items() if high < 0]:
-        found = run(target, positions, dict.fromkeys(unknown, LATEST)).required()
-        high_watermarks.update(found.items())
-    return high_watermarks
-
-
-def named(partitions: Iterable[TopicAndPartition], with_topics: bool) -> str:
+def _named(partitions: Iterable[TopicAndPartition], with_topics: bool) -> str:
     """Format partitions for a message, as `topic:0, topic:1` or as numbers alone."""
     names = (f"{topic}:{n}" if with_topics else str(n) for topic, n in sorted(partitions))
     return ", ".join(names)
-
-
-def _at(
-    time_ms: int | None, partitions: list[TopicAndPartition], target: Target
-) -> dict[TopicAndPartition, int]:
-    """Return the first offset at or after `time_ms`, for each partition that has one."""
-    if time_ms is None:
-        return {}
-    times = {own.TopicPartition(*partition): time_ms for partition in partitions}
-    found = run(target, positions, times).required()
-    return {partition: offset for partition, offset in found.items() if offset >= 0}
 
 
 def last_records(ranges: Ranges, count: int, read: Reader) -> Ranges:
@@ -232,16 +164,16 @@ def last_records(ranges: Ranges, count: int, read: Reader) -> Ranges:
 
 def _tails(ranges: Ranges, count: int, read: Reader) -> Iterator[list[Candidate]]:
     """Return the last `count` records of each partition, the last one first."""
-    tails: dict[TopicAndPartition, list[Candidate]] = {partition: [] for partition in ranges}
+    tails: dict[TopicPartition, list[Candidate]] = {partition: [] for partition in ranges}
     width = count
     while ranges:
         found = {
             partition: deque[Candidate](maxlen=count - len(tails[partition]))
             for partition in ranges
         }
-        for message in read({partition: offsets[-width:] for partition, offsets in ranges.items()}):
-            partition = partition_of(message)
-            found[partition].append((message.timestamp()[1], message.offset() or 0, partition))
+        for records in read({partition: offsets[-width:] for partition, offsets in ranges.items()}):
+            partition = TopicPartition(records.topic, records.partition)
+            found[partition] += zip(records.timestamps, records.offsets, repeat(partition))
         for partition, candidates in found.items():
             tails[partition] += reversed(candidates)
         ranges = {
@@ -253,70 +185,11 @@ def _tails(ranges: Ranges, count: int, read: Reader) -> Iterator[list[Candidate]
     return iter(tails.values())
 
 
-def by_time(messages: Iterable[Message]) -> list[Message]:
-    """Merge the partitions' messages by timestamp, keeping the order within each partition."""
-    partitions: dict[TopicAndPartition, list[Message]] = {}
-    for message in messages:
-        partitions.setdefault(partition_of(message), []).append(message)
-    return list(heapq.merge(*partitions.values(), key=lambda message: message.timestamp()[1]))
-
-
-def _watermarks_of_all(
-    client: Consumer, partitions: list[TopicAndPartition], target: Target
-) -> dict[TopicAndPartition, tuple[int, int]]:
-    """Return the `watermarks` of partitions, with two requests to each leader.
-
-    A partition that these leave open is asked for singly, which waits for a leader and names the
-    cause.
-    """
-    found = {}
-    if len(partitions) > 1:
-        with waiting("asking for offsets: waiting for the leaders"):
-            lows = listed_offsets(client, partitions, EARLIEST, target)
-            highs = listed_offsets(client, partitions, LATEST, target) if lows else {}
-            found = {each: (lows[each], highs[each]) for each in lows.keys() & highs.keys()}
-    return {
-        partition: found.get(partition) or watermarks(client, partition, target)
-        for partition in partitions
-    }
-
-
-def listed_offsets(
-    client: Consumer, partitions: list[TopicAndPartition], special_time: int, target: Target
-) -> dict[TopicAndPartition, int]:
-    """Return the EARLIEST or LATEST offsets of those partitions for which the request succeeds."""
-    from confluent_kafka import KafkaException, TopicPartition
-
-    asked = [TopicPartition(*partition, special_time) for partition in partitions]
-    try:
-        answers = client.offsets_for_times(asked, timeout=target.timeout_s / 2)
-    except KafkaException:
-        return {}
-    return {(x.topic, x.partition): x.offset for x in answers if not x.error and x.offset >= 0}
-
-
-def watermarks(client: Consumer, partition: TopicAndPartition, target: Target) -> tuple[int, int]:
-    """Return a partition's first and next offset. Wait for a leader, which librdkafka would not
-    do."""
-    from confluent_kafka import KafkaError as Codes
-    from confluent_kafka import KafkaException, TopicPartition
-
-    topic_partition = TopicPartition(*partition)
-    # librdkafka maps LEADER_NOT_AVAILABLE to the first; that the partition exists was checked
-    # before.
-    between_leaders = (Codes._UNKNOWN_PARTITION, Codes.NOT_LEADER_FOR_PARTITION)
-    deadline = time.monotonic() + target.timeout_s
-    doing = f"asking for the end of {topic_partition.topic} partition {topic_partition.partition}"
-    with waiting(f"{doing}: waiting for its leader"):
-        while True:
-            try:
-                return client.get_watermark_offsets(topic_partition, timeout=target.timeout_s)
-            except KafkaException as error:
-                if error.args[0].code() not in between_leaders:
-                    clients.fail(error.args[0], target, doing)
-                if time.monotonic() > deadline:
-                    clients.fail(error.args[0], target, f"{doing}, which has no leader")
-            client.poll(POLL_S)  # nothing is assigned yet: this only returns errors
-            # It answers from its metadata cache, which only this refreshes soon.
-            with suppress(KafkaException):
-                client.list_topics(topic_partition.topic, timeout=REFRESH_S)
+def by_time(source: Iterable[PartitionRecords]) -> list[PartitionRecords]:
+    """Merge the partitions' records by timestamp, keeping the order within each partition."""
+    partitions: dict[TopicAndPartition, list[PartitionRecords]] = {}
+    for records in source:
+        singles = [records.cut(row, row + 1) for row in range(len(records))]
+        partitions.setdefault((records.topic, records.partition), []).extend(singles)
+    in_order = [partitions[each] for each in sorted(partitions)]
+    return list(heapq.merge(*in_order, key=lambda single: single.timestamps[0]))

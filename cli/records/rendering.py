@@ -1,4 +1,8 @@
-"""Formats consumed records for stdout, with a template or as lines of JSON."""
+"""Formats consumed records for stdout, with a template or as lines of JSON.
+
+A printer works on many records at once: it makes a list for each field, and fills all lines in one
+call.
+"""
 
 from __future__ import annotations
 
@@ -6,77 +10,52 @@ import base64
 import binascii
 import json
 import re
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any, NamedTuple
 
 from cli.terminal.output import for_terminal
 from metadata.input.text import LAYOUT, printable, printable_json
 from metadata.input.units import ESCAPE, unescape
-from partitions.tools.errors import Failed, Invalid
-from partitions.tools.librdkafka.messages import ask_headers
+from partitions.records.unpacking import ALL_FIELDS, Headers, NeededFields, PartitionRecords
+from partitions.tools.errors import Invalid
 
-if TYPE_CHECKING:
-    from confluent_kafka import Message
-
-    from partitions.tools.target import Target
-
-Printer = Callable[["Message"], bytes]
 Encoder = Callable[[bytes], bytes]
-HeaderReader = Callable[["Message"], Any]
-Decode = Callable[["Message", str], tuple[object, dict[str, Any]] | None]
-"""A function of this type decodes a message's "key" or "value". It returns the JSON value and a
-description of its schema, or None if there is no schema."""
+Decoded = tuple[object, dict[str, Any]] | None
+"""A key or value as JSON's types, with a description of its schema, or None if it has no schema."""
+Decode = Callable[[PartitionRecords, str], list[Decoded]]
+"""A function of this type decodes each record's "key" or "value"."""
+_Column = Callable[[PartitionRecords], Sequence[Any]]
 
 DEFAULT_FORMAT = r"%s\n"
 ENCODINGS = ("text", "hex", "base64")
-_ENCODERS: dict[str, Encoder] = {
-    "text": bytes,
-    "hex": binascii.hexlify,
-    "base64": base64.b64encode,
-}
+_ENCODERS: dict[str, Encoder] = {"hex": binascii.hexlify, "base64": base64.b64encode}
 _KNOWN = (
     "%t topic, %p partition, %o offset, %k key, %s value, %h headers, %T timestamp (ms), "
     "%K and %S bytes of key and value"
 )
 FORMAT_HELP = f"{_KNOWN}, \\n \\t \\x1f."
 _TOKEN = re.compile(rf"%.?|{ESCAPE.pattern}", re.DOTALL)
+_NUMBERS: dict[str, _Column] = {
+    "%p": lambda records: [records.partition] * len(records),
+    "%o": lambda records: records.offsets,
+    "%T": lambda records: records.timestamps,
+    "%K": lambda records: [len(each or b"") for each in records.keys],
+    "%S": lambda records: [len(each or b"") for each in records.values],
+}
+_JSON_LINE = (
+    b'{"topic": %b, "partition": %d, "offset": %%d, "timestamp_ms": %%d, "key": %%b, '
+    b'"value": %%b, "headers": %%b%%b%%b}\n'
+)
+_dumps = json.JSONEncoder(ensure_ascii=False, check_circular=False).encode
 
 
-def headers_of(message: Message) -> Any:
-    """Return a message's headers. Fail if a name is not UTF-8, which Kafka stores but
-    confluent-kafka cannot read.
+class Printer(NamedTuple):
+    """Renders records, from the fields that it needs."""
 
-    After a failure, do not request that message's headers again: it then returns a list that
-    crashes Python.
-    """
-    try:
-        return ask_headers(message) or ()
-    except (UnicodeDecodeError, SystemError):
-        raise Failed(
-            f"the name of a header is not UTF-8 at offset {message.offset()} of {message.topic()} "
-            f"partition {message.partition()}"
-        ) from None
-
-
-def exact_headers(target: Target) -> HeaderReader:
-    """Return a function that reads a message's headers, and fetches the record again with our own
-    client if a name is not UTF-8."""
-    stored: Any = None
-    failed: Message | None = None
-
-    def read(message: Message) -> Any:
-        nonlocal stored, failed
-        if message is not failed:
-            try:
-                return headers_of(message)
-            except Failed:
-                failed = message
-        from partitions.tools.librdkafka.headers import StoredHeaders
-
-        stored = stored or StoredHeaders(target)
-        return stored.of(message)
-
-    return read
+    render: Callable[[PartitionRecords], bytes]
+    needed: NeededFields = ALL_FIELDS
 
 
 def formatter(
@@ -85,81 +64,80 @@ def formatter(
     value: str = "text",
     *,
     terminal: bool = False,
-    headers: HeaderReader = headers_of,
     decode: Decode | None = None,
 ) -> Printer:
-    """Compile a --format template, with kcat's letters, into a function that renders a record.
+    """Compile a --format template, with kcat's letters.
 
     With `terminal`, control characters in records are escaped. Raises Invalid for an unknown
     letter, and for a template such as `json`, with which other tools select JSON output.
     """
     if template.lower() in ("json", "jsonl", "ndjson"):
         raise Invalid(f"--format takes a template, not the word {template}", "use --output json")
-    fields = _fields(_ENCODERS[key], _ENCODERS[value], headers)
-    if decode is not None:
-        fields["%k"] = _decoding(decode, "key", fields["%k"])
-        fields["%s"] = _decoding(decode, "value", fields["%s"])
-    if terminal:
-        fields = {
-            name: _escaping(field, LAYOUT if name == "%s" else "") for name, field in fields.items()
-        }
-    parts: list[bytes | Printer] = []
-    position = 0
-    for match in _TOKEN.finditer(template):
-        parts.append(template[position : match.start()].encode(errors="surrogateescape"))
-        token = match.group()
-        part = unescape(token) if token.startswith("\\") else fields.get(token)
-        if token == "%v":
-            raise Invalid("--format: %v is not known", "the value is %s")
-        if part is None:
-            raise Invalid(f"--format: {token} is not known; {_KNOWN} and %% are the valid fields")
-        parts.append(part)
-        position = match.end()
-    parts.append(template[position:].encode(errors="surrogateescape"))
-    parts = [part for part in parts if part]
-
-    def render(message: Message) -> bytes:
-        return b"".join([part if isinstance(part, bytes) else part(message) for part in parts])
-
-    return render
-
-
-def _decoding(decode: Decode, field: str, otherwise: Printer) -> Printer:
-    def render(message: Message) -> bytes:
-        found = decode(message, field)
-        if found is None:
-            return otherwise(message)
-        return json.dumps(found[0], ensure_ascii=False).encode(errors="backslashreplace")
-
-    return render
-
-
-def _escaping(field: Printer, keep: str) -> Printer:
-    return lambda message: for_terminal(printable(field(message), keep))
-
-
-def _fields(key: Encoder, value: Encoder, headers: HeaderReader) -> dict[str, Printer]:
-    return {
-        "%%": lambda message: b"%",
-        "%t": lambda message: (message.topic() or "").encode(),
-        "%p": lambda message: b"%d" % (message.partition() or 0),
-        "%o": lambda message: b"%d" % (message.offset() or 0),
-        "%k": lambda message: key(_bytes(message.key())),
-        "%s": lambda message: value(_bytes(message.value())),
-        "%K": lambda message: b"%d" % len(_bytes(message.key())),
-        "%S": lambda message: b"%d" % len(_bytes(message.value())),
-        "%h": lambda message: _headers(headers(message)),
-        "%T": lambda message: b"%d" % message.timestamp()[1],
+    texts: dict[str, _Column] = {
+        "%t": lambda records: [records.topic.encode()] * len(records),
+        "%k": partial(_texts, "key", key, decode),
+        "%s": partial(_texts, "value", value, decode),
+        "%h": lambda records: list(map(_headers, records.headers)),
     }
+    if terminal:
+        texts = {x: partial(_escaped, texts[x], LAYOUT if x == "%s" else "") for x in texts}
+    line, columns, position = b"", [], 0
+    for match in _TOKEN.finditer(template):
+        line += template[position : match.start()].encode(errors="surrogateescape")
+        token, position = match.group(), match.end()
+        if token.startswith("\\") or token == "%%":
+            line += (b"%" if token == "%%" else unescape(token)).replace(b"%", b"%%")
+        elif column := texts.get(token) or _NUMBERS.get(token):
+            line += b"%b" if token in texts else b"%d"
+            columns.append(column)
+        elif token == "%v":
+            raise Invalid("--format: %v is not known", "the value is %s")
+        else:
+            raise Invalid(f"--format: {token} is not known; {_KNOWN} and %% are the valid fields")
+    line += template[position:].encode(errors="surrogateescape")
+    used = {match.group() for match in _TOKEN.finditer(template)}
+    needed = NeededFields(
+        timestamps="%T" in used,
+        keys=not used.isdisjoint(["%k", "%K"]),
+        headers="%h" in used or decode is not None,
+    )
+    return Printer(lambda some: _lines(line, len(some), [each(some) for each in columns]), needed)
 
 
-def _headers(headers: Any) -> bytes:
+def _lines(line: bytes, count: int, columns: list[Sequence[Any]]) -> bytes:
+    """Fill `count` copies of a format with the items of `columns`."""
+    if line == b"%b\n":  # This copies large values only once.
+        return b"\n".join([*columns[0], b""])
+    items: list[object] = [None] * (count * len(columns))
+    for number, column in enumerate(columns):
+        items[number :: len(columns)] = column
+    return line * count % tuple(items)
+
+
+def _texts(
+    field: str, encoding: str, decode: Decode | None, records: PartitionRecords
+) -> list[bytes]:
+    texts = [each or b"" for each in (records.keys if field == "key" else records.values)]
+    if encoding != "text":
+        texts = list(map(_ENCODERS[encoding], texts))
+    return texts if decode is None else _with_decoded(texts, decode(records, field))
+
+
+def _with_decoded(texts: list[bytes], decoded: list[Decoded]) -> list[bytes]:
+    return [json_text(x[0]) if x else text for text, x in zip(texts, decoded, strict=True)]
+
+
+def _escaped(column: _Column, keep: str, records: PartitionRecords) -> list[bytes]:
+    return [for_terminal(printable(each, keep)) for each in column(records)]
+
+
+def _headers(headers: Headers) -> bytes:
     """Format headers as `name=value`, separated by commas."""
-    return b",".join(b"%b=%b" % (_bytes(name), _bytes(value)) for name, value in headers)
+    return b",".join([b"%b=%b" % (_bytes(name), value or b"") for name, value in headers])
 
 
-def _bytes(data: bytes | str | None) -> bytes:
-    return data.encode(errors="surrogateescape") if isinstance(data, str) else data or b""
+def _bytes(data: bytes | str) -> bytes:
+    return data.encode(errors="surrogateescape") if isinstance(data, str) else data
 
 
 def json_lines(
@@ -167,35 +145,52 @@ def json_lines(
     value: str = "text",
     *,
     terminal: bool = False,
-    headers: HeaderReader = headers_of,
     decode: Decode | None = None,
 ) -> Printer:
-    """Return a function that renders a record as a line of JSON for `quorate produce --input json`.
+    """Return a printer of lines of JSON, for `quorate produce --input json`.
 
     With the encoding `text`, bytes that are not UTF-8 become {"base64": ...}; with another, all
     bytes become {"hex": ...} or {"base64": ...}. A decoded key or value is accompanied by
     `key_schema` or `value_schema`.
     """
 
-    def render(message: Message) -> bytes:
-        record: dict[str, Any] = {
-            "topic": message.topic(),
-            "partition": message.partition(),
-            "offset": message.offset(),
-            "timestamp_ms": message.timestamp()[1],
-            "key": json_value(message.key(), key),
-            "value": json_value(message.value(), value),
-            "headers": [[json_value(name), json_value(data)] for name, data in headers(message)],
-        }
-        for field in ("key", "value"):
-            if decode is not None and (found := decode(message, field)):
-                record[field], record[f"{field}_schema"] = found
-        line = json.dumps(record, ensure_ascii=False)
-        return (printable_json(line) if terminal else line).encode(
-            errors="backslashreplace"
-        ) + b"\n"
+    def render(records: PartitionRecords) -> bytes:
+        count = len(records)
+        texts = {"key": _json_texts(records.keys, key), "value": _json_texts(records.values, value)}
+        schemas = {field: [b""] * count for field in texts}
+        if decode is not None:
+            for field in schemas:
+                decoded = decode(records, field)
+                texts[field] = _with_decoded(texts[field], decoded)
+                name = b', "%b_schema": ' % field.encode()
+                schemas[field] = [name + json_text(x[1]) if x else b"" for x in decoded]
+        headers = [_json_headers(each) if each else b"[]" for each in records.headers]
+        line = _JSON_LINE % (json_text(records.topic).replace(b"%", b"%%"), records.partition)
+        columns: list[Sequence[Any]] = [records.offsets, records.timestamps, *texts.values()]
+        lines = _lines(line, count, [*columns, headers, *schemas.values()])
+        if terminal:
+            return "\n".join(map(printable_json, lines.decode().split("\n"))).encode()
+        return lines
 
-    return render
+    return Printer(render)
+
+
+def _json_texts(column: Sequence[bytes | None], encoding: str) -> list[bytes]:
+    from msgspec.json import encode
+
+    if encoding == "text":
+        with suppress(UnicodeDecodeError):  # Each value then needs a closer look.
+            return [b"null" if each is None else encode(each.decode()) for each in column]
+    return [json_text(json_value(each, encoding)) for each in column]
+
+
+def _json_headers(headers: Headers) -> bytes:
+    return json_text([[json_value(name), json_value(data)] for name, data in headers])
+
+
+def json_text(value: object) -> bytes:
+    """Serialize JSON's types as the commands print them."""
+    return _dumps(value).encode(errors="backslashreplace")
 
 
 def json_value(data: bytes | str | None, encoding: str = "text") -> str | dict[str, str] | None:

@@ -1,4 +1,4 @@
-"""Applies the console's record filter to librdkafka's messages, for `quorate consume`."""
+"""Applies the console's record filter to the records of `quorate consume`."""
 
 from __future__ import annotations
 
@@ -6,47 +6,47 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from cli.records.filters import InvalidPattern, RecordFilter
-from cli.records.rendering import HeaderReader
 from cli.terminal.output import note
 from partitions.records import Record
+from partitions.records.unpacking import NeededFields, PartitionRecords
 from partitions.tools.errors import Invalid
-from partitions.tools.registry_client.serdes import frame_of
 
 if TYPE_CHECKING:
-    from confluent_kafka import Message
-
     from cli.records.decoding import Decoding
 
 
 class MessageFilter:
-    """Decides whether `quorate consume` prints a message, by its text and its fields."""
+    """Decides which records `quorate consume` prints, by their text and their fields."""
 
     def __init__(
-        self,
-        text: str,
-        fields: Sequence[str],
-        *,
-        regex: bool,
-        headers: HeaderReader,
-        decoding: Decoding | None,
+        self, text: str, fields: Sequence[str], *, regex: bool, decoding: Decoding | None
     ) -> None:
         """Compile the filter. Raises Invalid if the text or a condition is invalid."""
-        self._headers, self._decoding = headers, decoding
-        self._topic, self._has_warned = "", False
+        self._decoding = decoding
+        self._topic, self._may_warn = "", decoding is None
+        decode = None if decoding is None else self._decode
         try:
-            self._filter = RecordFilter(text, fields=fields, regex=regex, decode=self._decode)
+            self._filter = RecordFilter(text, fields=fields, regex=regex, decode=decode)
         except InvalidPattern as error:
             raise Invalid(str(error)) from None
+        self.needed = NeededFields(timestamps=False, headers=bool(text or decoding))
 
-    def __call__(self, message: Message) -> bool:
-        self._topic = message.topic() or ""
-        headers = tuple(self._headers(message))
-        return self._filter.wants(Record(key=message.key(), value=message.value(), headers=headers))
+    def select(self, records: PartitionRecords) -> PartitionRecords:
+        """Return the records that match."""
+        self._topic = records.topic
+        if self._may_warn:
+            self._warn_of_schemas(records)
+        return self._filter.select(records)
 
     def _decode(self, record: Record, field: str) -> tuple[object] | None:
-        if self._decoding is not None:
-            return self._decoding.for_filter(self._topic, record, field)
-        if not self._has_warned and field == "value" and frame_of(record.value or b""):
-            self._has_warned = True
+        assert self._decoding is not None
+        return self._decoding.for_filter(self._topic, record, field)
+
+    def _warn_of_schemas(self, records: PartitionRecords) -> None:
+        if not min(filter(None, records.values), default=b"").startswith(b"\0"):
+            return
+        from partitions.tools.registry_client.serdes import frame_of  # It slows the start.
+
+        if any(map(frame_of, filter(None, records.values))):
+            self._may_warn = False
             note("quorate: warning: values seem to have a schema: --decode searches their fields")
-        return None

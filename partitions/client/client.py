@@ -121,6 +121,11 @@ class Client:
         choosing._choose_broker = choose
         return choosing
 
+    @property
+    def is_receiving_records(self) -> bool:
+        """Return whether a Fetch response is arriving. A pause of one timeout ends it."""
+        return any(each.is_receiving_records for each in list(self._connections.values()))
+
     def close(self) -> None:
         """Close all connections. A later request opens a new one."""
         for connection in list(self._connections.values()):

@@ -23,6 +23,10 @@ class ClientConnection(Protocol):
     def is_closed(self) -> bool:
         """Return whether the connection can no longer be used."""
 
+    @property
+    def is_receiving_records(self) -> bool:
+        """Return whether a part of a Fetch response has arrived, and the rest has not."""
+
     async def open(self, timeout_s: float) -> None:
         """Connect, set up TLS and authenticate, unless the connection is open already."""
 

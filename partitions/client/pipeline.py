@@ -7,6 +7,7 @@ has read to `receive`. Rules:
 - A request may be sent before the earlier ones are answered, unless one of them is `alone`.
 - The number and the bytes of the requests in flight have bounds. The others wait, not yet encoded.
 - A timeout begins when all earlier requests are answered. If it ends, so does the connection.
+- The timeout of a Fetch begins again with each part of its response, which may be large.
 - A cancelled request is not sent. If it was sent already, its response is dropped.
 - A cancelled request still has its timeout. After that, the connection gets no new caller.
 - When a login is due, no further request is sent. The host logs in once all are answered.
@@ -140,7 +141,16 @@ class RequestPipeline:
 
         Invalid bytes raise MalformedFrame.
         """
-        return [self.answer(frame, now_s) for frame in self._codec.frames.cut(data)]
+        keys = [self.answer(frame, now_s) for frame in self._codec.frames.cut(data)]
+        if self.is_receiving_records:
+            self._since_s = now_s
+        return keys
+
+    @property
+    def is_receiving_records(self) -> bool:
+        """Return whether a part of a Fetch response has arrived, and the rest has not."""
+        is_fetch = bool(self.in_flight) and self.in_flight[0].request.API_KEY is wire.ApiKey.FETCH
+        return is_fetch and self._codec.frames.is_partial
 
     def answer(self, frame: Buffer, now_s: float) -> wire.ApiKey:
         """Finish the oldest request with a frame that has no size prefix, and return its API."""

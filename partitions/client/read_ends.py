@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 from partitions.client import offsets, transactions
 from partitions.client.client import Client
 from partitions.client.errors import ClientError
-from partitions.client.records import fetch_all, whole
+from partitions.client.records import fetch_all
 from partitions.client.routing import TopicPartition
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import (
@@ -28,7 +28,9 @@ from partitions.records import (
     iter_records,
     parse_end_txn_marker,
     split_batches,
+    whole,
 )
+from partitions.records.unpacking import ALL_TIMES
 from raftlog.backoff import Backoff
 from raftlog.types import Buffer
 
@@ -37,7 +39,6 @@ MARKERS_S: Final = 1.0
 markers get this long to arrive."""
 SCAN_BYTES: Final = 1024 * 1024
 _PAUSES_S: Final = 0.01, 0.25
-ALL_TIMES: Final = range(-(2**63), 2**63)
 
 
 class ReadEnds(NamedTuple):
@@ -48,14 +49,6 @@ class ReadEnds(NamedTuple):
     held_back: dict[TopicPartition, int]
     """An offset that the read lacks, for each partition with a final record after its end. A
     partition that could not be searched is here too."""
-
-
-def times_between(since_ms: int | None, until_ms: int | None) -> range:
-    """Return the timestamps that these optional bounds allow."""
-    return range(
-        ALL_TIMES.start if since_ms is None else since_ms,
-        ALL_TIMES.stop if until_ms is None else until_ms,
-    )
 
 
 async def await_final_records(

@@ -7,17 +7,19 @@ from typing import Final
 
 from partitions import wire
 from partitions.client.client import Client
-from partitions.client.errors import ClientError
-from partitions.client.routing import LeaderDestination, TopicPartition, by_topic
+from partitions.client.errors import ClientError, results
+from partitions.client.routing import Destination, LeaderDestination, TopicPartition, by_topic
 from partitions.errors import ErrorCode
-from partitions.records.header import LENGTH_PREFIX_BYTES
+from partitions.records import BatchHeader, whole, with_visibility
 from raftlog.addresses import Address
-from raftlog.types import Buffer
 
 FETCH_BYTES: Final = 256 * 1024
 _PRODUCE_VERSIONS: Final = range(3, 13)
 """The versions that identify a topic by name rather than by id."""
 _FETCH_VERSIONS: Final = range(4, 14)
+
+FetchedBatch = tuple[BatchHeader, memoryview, bool]
+"""A batch's header and bytes, and whether consumers get its records, as `with_visibility` says."""
 
 
 def produce_request(
@@ -70,15 +72,14 @@ async def committed_sequence(client: Client, partition: TopicPartition, producer
     return (await client.request(LeaderDestination(*partition), request)).last_sequence
 
 
-def whole(records: Buffer) -> memoryview:
-    """Return the complete batches, without the partial one that may end a Kafka fetch response."""
-    view, at = memoryview(records), 0
-    while at + LENGTH_PREFIX_BYTES <= len(view):
-        size = LENGTH_PREFIX_BYTES + int.from_bytes(view[at + 8 : at + LENGTH_PREFIX_BYTES])
-        if at + size > len(view):
-            break
-        at += size
-    return view[:at]
+def aborted_in(part: wire.fetch.PartitionData) -> list[tuple[int, int]]:
+    """Return the aborted transactions of a response, as (first offset, producer id)."""
+    return [(each.first_offset, each.producer_id) for each in part.aborted_transactions or ()]
+
+
+def batches_in(part: wire.fetch.PartitionData) -> list[FetchedBatch]:
+    """Return the complete batches of a response. Raises KafkaError."""
+    return list(with_visibility(whole(part.records or b""), aborted_in(part)))
 
 
 async def fetch(
@@ -97,28 +98,16 @@ async def fetch(
     part = wire.fetch.FetchPartition(
         partition=partition.partition, fetch_offset=offset, partition_max_bytes=max_bytes
     )
-    topic = wire.fetch.FetchTopic(topic=partition.topic, partitions=[part])
     request = wire.fetch.FetchRequest(
-        max_wait=wait_ms,
-        min_bytes=1,
-        max_bytes=max_bytes,
-        isolation_level=int(committed),
-        topics=[topic],
+        max_wait=wait_ms, min_bytes=1, max_bytes=max_bytes, isolation_level=int(committed)
     )
 
     async def attempt() -> wire.fetch.PartitionData:
         leader = LeaderDestination(*partition)
         await client.look_up(leader)
-        topic.topic_id = await client.topic_id(partition.topic)
-        response = await client.send(leader, request, version=_FETCH_VERSIONS)
-        parts = [part for each in response.responses for part in each.partitions]
-        # a client that is over its quota gets no partitions
-        code = response.error_code or (
-            parts[0].error_code if parts else ErrorCode.THROTTLING_QUOTA_EXCEEDED
-        )
-        if code:
-            raise ClientError.of(code, api=request.API_KEY)
-        return parts[0]
+        topic_ids = {partition.topic: await client.topic_id(partition.topic)}
+        parts = await fetch_from(client, leader, request, {partition: part}, topic_ids)
+        return results(parts)[partition]
 
     return await client.retrying(attempt)
 
@@ -134,35 +123,48 @@ async def fetch_all(
     async def ask(
         leader: Address, own: list[TopicPartition]
     ) -> dict[TopicPartition, wire.fetch.PartitionData | ClientError]:
-        topics = [
-            wire.fetch.FetchTopic(
-                topic=name,
-                topic_id=await client.topic_id(name),
-                partitions=[
-                    wire.fetch.FetchPartition(
-                        partition=number,
-                        fetch_offset=offsets[TopicPartition(name, number)],
-                        partition_max_bytes=max_bytes,
-                    )
-                    for number in numbers
-                ],
-            )
-            for name, numbers in by_topic(own).items()
-        ]
         request = wire.fetch.FetchRequest(
-            max_wait=0, max_bytes=max_bytes, isolation_level=int(committed), topics=topics
+            max_wait=0, max_bytes=max_bytes, isolation_level=int(committed)
         )
-        response = await client.send(leader, request, version=_FETCH_VERSIONS)
-        if response.error_code or not response.responses:  # none for a client over its quota
-            code = response.error_code or ErrorCode.THROTTLING_QUOTA_EXCEEDED
-            raise ClientError.of(code, api=request.API_KEY)
-        names = {topic.topic_id: topic.topic for topic in topics}
-        return {
-            TopicPartition(topic.topic or names[topic.topic_id], part.partition_index): (
-                ClientError.of(part.error_code, api=request.API_KEY) if part.error_code else part
+        asked = {
+            each: wire.fetch.FetchPartition(
+                partition=each.partition, fetch_offset=offsets[each], partition_max_bytes=max_bytes
             )
-            for topic in response.responses
-            for part in topic.partitions
+            for each in own
         }
+        topic_ids = {name: await client.topic_id(name) for name in by_topic(own)}
+        return await fetch_from(client, leader, request, asked, topic_ids)
 
     return await client.per_leader(offsets, ask)
+
+
+async def fetch_from(
+    client: Client,
+    broker: Destination,
+    request: wire.fetch.FetchRequest,
+    asked: Mapping[TopicPartition, wire.fetch.FetchPartition],
+    topic_ids: Mapping[str, bytes],
+) -> dict[TopicPartition, wire.fetch.PartitionData | ClientError]:
+    """Put the partitions `asked` into `request`, and send it once."""
+    request.topics = [
+        wire.fetch.FetchTopic(
+            topic=name,
+            topic_id=topic_ids[name],
+            partitions=[asked[TopicPartition(name, number)] for number in numbers],
+        )
+        for name, numbers in by_topic(asked).items()
+    ]
+    wait_s = request.max_wait / 1000
+    response = await client.send(broker, request, version=_FETCH_VERSIONS, wait_s=wait_s)
+    # A client that is over its quota gets no partitions.
+    if response.error_code or not any(topic.partitions for topic in response.responses):
+        code = response.error_code or ErrorCode.THROTTLING_QUOTA_EXCEEDED
+        raise ClientError.of(code, api=request.API_KEY)
+    names = {topic.topic_id: topic.topic for topic in request.topics}
+    return {
+        TopicPartition(topic.topic or names[topic.topic_id], part.partition_index): (
+            ClientError.of(part.error_code, api=request.API_KEY) if part.error_code else part
+        )
+        for topic in response.responses
+        for part in topic.partitions
+    }

@@ -114,6 +114,10 @@ class RoutingTable:
         if self.in_turn()[0] == address:
             self.rotate()
 
+    def leader_epoch(self, partition: TopicPartition) -> int:
+        """Return the epoch of the partition's last known leader, or -1."""
+        return self._epochs.get((self.topic_ids.get(partition.topic, b""), *partition), -1)
+
     def learn(self, metadata: wire.metadata.MetadataResponse) -> None:
         """Remember brokers and leaders, but no leader that is older than a known one (KIP-320)."""
         if len(self.known) + len(self._epochs) > ROUTES_MAX:

@@ -138,6 +138,12 @@ class SocketConnection(ClientConnection):
                 self.close()
             return self._closed
 
+    @property
+    def is_receiving_records(self) -> bool:
+        """Return whether a part of a Fetch response has arrived, and the rest has not."""
+        with self._lock:
+            return self._pipeline.is_receiving_records
+
     def _is_dead(self) -> bool:
         """Return whether the connection has failed while no caller was there to notice it."""
         if self._pipeline.in_flight:

@@ -9,13 +9,14 @@ from crc32c import crc32c
 
 from partitions import wire
 from partitions.client import Client, ClientError, TopicPartition, offsets, results
-from partitions.client.records import fetch, whole
+from partitions.client.records import aborted_in, fetch
 from partitions.copy.model import CopyChunk, CopyFaultCause, CopyFaultKind
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import (
     HEADER_BYTES,
     crc_matches,
     parse_header,
+    whole,
     with_visibility,
 )
 from partitions.records.header import MAX_TIMESTAMP_AT
@@ -68,8 +69,7 @@ def fetched_chunk(
 ) -> CopyChunk:
     """Extract the committed batches from offset `start` up to `end` from one partition's part of a
     `read_committed` fetch response. Raises KafkaError."""
-    aborted = [(each.first_offset, each.producer_id) for each in part.aborted_transactions or ()]
-    return chunk_of(whole(part.records or b""), start, end, aborted, epoch)
+    return chunk_of(whole(part.records or b""), start, end, aborted_in(part), epoch)
 
 
 async def read_chunk(

@@ -17,6 +17,7 @@ they keep their buffer alive. Timestamps are milliseconds since 1970.
     control        transaction markers
     scan           checks the records of a produced batch in one fast pass
     columns        reads keys and positions quickly, for compaction
+    unpacking      decodes fetched batches quickly, for the commands
     latest_values  reads the last value of each key quickly
     imported       adapts the batches of another cluster, for restores and mirrors
     dead_letters   the header names of dead-letter records
@@ -35,7 +36,14 @@ from partitions.records.control import (
     parse_end_txn_marker,
     with_visibility,
 )
-from partitions.records.header import HEADER_BYTES, BatchHeader, end_of, parse_header, split_batches
+from partitions.records.header import (
+    HEADER_BYTES,
+    BatchHeader,
+    end_of,
+    parse_header,
+    split_batches,
+    whole,
+)
 from partitions.records.latest_values import last_values
 from partitions.records.record import Record
 from partitions.records.validation import (
@@ -74,6 +82,7 @@ __all__ = [
     "split_batches",
     "stamp",
     "validate_batch",
+    "whole",
     "with_visibility",
     "write_crc",
 ]

@@ -49,6 +49,7 @@ DELETE_HORIZON = 0x40
 KNOWN_ATTRIBUTES = 0x7F
 
 _HEAD = struct.Struct(">qiibIhiqqqhii").unpack_from
+_LENGTH = struct.Struct(">8xI").unpack_from
 
 
 class BatchHeader(NamedTuple):
@@ -154,6 +155,18 @@ def split_batches(records: Buffer) -> list[tuple[BatchHeader, memoryview]]:
         batches.append((header, view[position:stop]))
         position = stop
     return batches
+
+
+def whole(records: Buffer) -> memoryview:
+    """Return the complete batches, without the partial one that may end a Kafka fetch response."""
+    view, at = memoryview(records), 0
+    end = len(view)
+    while at + LENGTH_PREFIX_BYTES <= end:
+        stop: int = at + LENGTH_PREFIX_BYTES + _LENGTH(view, at)[0]
+        if stop > end:
+            break
+        at = stop
+    return view[:at]
 
 
 def end_of(batches: Buffer) -> int:

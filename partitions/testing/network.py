@@ -102,6 +102,11 @@ class SimConnection:
         self._deadline_s = math.inf
         self._timer: Timer | None = None
 
+    @property
+    def is_receiving_records(self) -> bool:
+        """Return whether a part of a Fetch response has arrived, and the rest has not."""
+        return self._pipeline.is_receiving_records
+
     async def open(self, timeout_s: float) -> None:
         if self._opened is None:
             self._opened = Promise()

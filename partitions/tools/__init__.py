@@ -6,7 +6,8 @@
 - `provisioning`: formats the directories of a new cluster, and creates its first users and keys.
 - `tables`: topics as Arrow tables, and queries on them.
 - `registry_client`: requests to a schema registry, and records in its formats.
-- `librdkafka`: the producers and consumers of records.
+- `reading`: reads records without a consumer group.
+- `librdkafka`: producers, and the members of consumer groups.
 - `client_settings`: profiles, and the files of Java's and librdkafka's clients.
 
 `destination` decides which cluster a user means. An operation gets it as a `target`, and fails with

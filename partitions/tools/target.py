@@ -40,6 +40,8 @@ class Target:
     patience_s: float = DEFAULT_PATIENCE_S
     """The longest wait for open transactions that hold back records. It is the timeout, if the user
     has given one."""
+    response_bytes_max: int | None = None
+    """Readers of records set this, because one batch may exceed the usual limit of a response."""
 
     @property
     def servers(self) -> str:

@@ -38,6 +38,11 @@ class Frames:
         returned without another copy."""
         self._missing = 0
 
+    @property
+    def is_partial(self) -> bool:
+        """Return whether a frame has begun to arrive."""
+        return self._missing > 0
+
     def cut(self, data: Buffer) -> list[bytes]:
         """Take received bytes, and return the frames that they complete, without size prefixes.
 

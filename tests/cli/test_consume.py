@@ -1,115 +1,123 @@
-"""`quorate consume`: a partition between two leaders, and a reader that has left."""
+"""`quorate consume` without a group: deletions, timeouts, settings, and a reader that has left."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
-from typing import Any
-from unittest.mock import Mock
+import sys
+import time
 
 import pytest
-from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
-from cli.commands.consume import watched
-from cli.records.ranges import RecordSelection, ranges_of, watermarks
-from cli.shared_options import Address, Target
+from cli.exits import ExitCode
+from cli.records.printing import watch
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.progress import ReachabilityReporter
-from partitions.tools.errors import Failed
-from partitions.tools.librdkafka import clients
+from partitions.errors import ErrorCode
+from partitions.records.header import MAGIC_AT
+from partitions.tools.reading import records as reading
+from partitions.tools.reading.settings import read_settings
+from partitions.tools.target import Target
+from tests.partitions.client.scripted import LEADER, ScriptedKafka
 
-PLACE = ("t", 0)
-
-
-class Asked:
-    """In place of a consumer: fails so many times before it answers."""
-
-    def __init__(self, code: int, failures: int) -> None:
-        self._code = code
-        self._failures = failures
-        self.times = 0
-        self.waited_s = 0.0
-        self.refreshed = 0
-
-    def get_watermark_offsets(self, place: TopicPartition, timeout: float) -> tuple[int, int]:
-        self.times += 1
-        if self.times <= self._failures or self.refreshed < self._failures:
-            raise KafkaException(KafkaError(self._code))
-        return 3, 9
-
-    def list_topics(self, topic: str, timeout: float) -> None:
-        """Brings what get_watermark_offsets answers from up to date; not every time it works."""
-        self.refreshed += 1
-        if self.refreshed == 1:
-            raise KafkaException(KafkaError(KafkaError._TRANSPORT))
-
-    def poll(self, timeout: float) -> None:
-        self.waited_s += timeout
+RESET = "-Xauto.offset.reset=latest"
 
 
-def ask(client: Any, timeout_s: float) -> tuple[int, int]:
-    return watermarks(client, PLACE, Target((Address("127.0.0.1", 1),), timeout_s, ()))
+@pytest.fixture
+def kafka(monkeypatch):
+    kafka = ScriptedKafka(10)
+    kafka.now_s = time.monotonic
+    monkeypatch.setattr("partitions.tools.admin.connecting.network", lambda target: kafka)
+    monkeypatch.setattr(reading, "STEP_S", 0.01)
+    return kafka
 
 
-@pytest.mark.parametrize(
-    "code", [KafkaError._UNKNOWN_PARTITION, KafkaError.NOT_LEADER_FOR_PARTITION]
-)
-def test_a_partition_between_two_leaders_is_asked_again(code: int) -> None:
-    client = Asked(code, 2)
-    assert ask(client, 30.0) == (3, 9)
-    assert client.times == 3
-    assert client.waited_s > 0
+@pytest.fixture
+def consume(quorate, kafka):
+    return lambda *words: quorate("consume", "t", "-b", str(LEADER), "-f", "%o ", *words)
 
 
-@pytest.mark.parametrize(
-    ("code", "timeout_s"), [(KafkaError._UNKNOWN_PARTITION, 0.0), (KafkaError._TRANSPORT, 30.0)]
-)
-def test_other_errors_and_the_end_of_the_time_are_failures(code: int, timeout_s: float) -> None:
-    with pytest.raises(Failed, match="asking for the end of t partition 0") as failed:
-        ask(Asked(code, 1 << 30), timeout_s)
-    assert ("has no leader" in str(failed.value)) is (code == KafkaError._UNKNOWN_PARTITION)
+def before_fetch(kafka, number, **changes):
+    fetch = kafka.fetch
+
+    def changing(*arguments):
+        if len(kafka.fetched) == number:
+            vars(kafka).update(changes)
+        return fetch(*arguments)
+
+    kafka.fetch = changing
 
 
-def test_a_reader_that_has_left_ends_it_though_no_record_comes() -> None:
-    reading, writing = os.pipe()
-    asked = 0
-
-    def silence() -> Iterator[list[Any]]:
-        nonlocal asked
-        while True:
-            asked += 1
-            if asked == 3:
-                os.close(reading)
-            assert asked < 10, "nobody looked at the pipe"
-            yield []
-
-    with open(writing, "wb") as sink, Interrupts() as interrupts, pytest.raises(BrokenPipeError):
-        for batch in watched(silence(), interrupts, ReachabilityReporter(()), sink):
-            assert batch == []
-    assert asked == 3
+@pytest.mark.parametrize("words", [["-e"], ["-c2"], ["--last=5"], ["-e", "--offset=-9", RESET]])
+def test_a_deletion_before_the_first_fetch_moves_the_start(kafka, consume, words):
+    before_fetch(kafka, 0, first=8)
+    result = consume(*words)
+    assert (result.code, result.out) == (ExitCode.OK, "8 9 ")
+    assert result.err.count("deleted before they could be read, at the start of t-0") == 1
 
 
-@pytest.mark.parametrize("option", ["--until-end", "--last=5", "--offset=-5 --until-end"])
-def test_a_read_that_ends_needs_only_one_consumer(quorate, mock, monkeypatch, option):
-    topic = f"one-consumer-{len(option)}"
-    mock.create(topic)
-    mock.fill(topic, 1, [b"only"])
-    new_consumer = Mock(wraps=clients.new_consumer)
-    monkeypatch.setattr(clients, "new_consumer", new_consumer)
-    patient = ("-X", "fetch.wait.max.ms=50000")  # The fetch at the end must not hold up the read.
-    result = quorate("consume", topic, "-b", mock.bootstrap, *patient, *option.split())
-    assert (result.code, result.out, new_consumer.call_count) == (0, "only\n", 1), result.err
+def test_a_named_offset_does_not_move(kafka, consume):
+    before_fetch(kafka, 0, first=8)
+    result = consume("--offset=0", RESET)
+    assert (result.code, result.out) == (ExitCode.FAILED, "")
 
 
-@pytest.mark.parametrize("outcome", [lambda *_: [], KafkaException(KafkaError._TRANSPORT)])
-def test_high_watermarks_that_cannot_be_fetched_are_asked_for(outcome, monkeypatch):
-    client = Mock()
-    client.get_watermark_offsets.side_effect = lambda _, cached=False, timeout=0: (
-        (-1001, -1001) if cached else (0, 3)
-    )
-    client.consume.side_effect = outcome
-    client.offsets_for_times.return_value = []
-    monkeypatch.setattr("cli.records.ranges.run", lambda *_: Mock(required=lambda: {PLACE: 5}))
-    wanted = RecordSelection(("t",), until_end=True)
-    plan = ranges_of(client, [PLACE], wanted, Target((Address("127.0.0.1", 1),), 0.01))
-    assert (plan.ranges, plan.unstable) == ({PLACE: range(3)}, {PLACE: range(3, 5)})
+@pytest.mark.parametrize("words", [[], ["-e", RESET], ["-c4", RESET], ["--timeout-ms=9000", RESET]])
+def test_a_later_deletion_fails_the_read(kafka, consume, words):
+    before_fetch(kafka, 1, first=8)
+    result = consume(*words)
+    assert (result.code, result.out) == (ExitCode.FAILED, "0 1 ")
+    assert "does not have the offset 2: its records before offset 8 are deleted" in result.err
+
+
+def test_only_a_read_without_any_end_goes_on_by_a_client_setting(kafka, consume):
+    before_fetch(kafka, 1, first=8)
+    before_fetch(kafka, 3, errors=[ErrorCode.TOPIC_AUTHORIZATION_FAILED])
+    result = consume(RESET)
+    assert result.out == "0 1 8 9 "
+    assert "are deleted; going on" in result.err and "READ on this topic" in result.err
+
+
+@pytest.mark.parametrize("errors", [[], [ErrorCode.NOT_LEADER_OR_FOLLOWER] * 1000])
+def test_empty_responses_and_errors_do_not_start_the_timeout_again(kafka, consume, errors):
+    kafka.records, kafka.errors = lambda offset: b"", list(errors)
+    result = consume("-e", "--timeout=0.3")
+    assert result.code == ExitCode.TIMED_OUT and "not reached in t partition 0" in result.err
+    assert ("NOT_LEADER_OR_FOLLOWER" in result.err) is bool(errors)
+
+
+@pytest.mark.parametrize("limit", ["--timeout=0.1", "--timeout-ms=1"])
+def test_no_timeout_ends_while_records_arrive(kafka, consume, limit):
+    kafka.end, kafka.is_receiving = 2, True
+    kafka.errors = [ErrorCode.NOT_LEADER_OR_FOLLOWER] * 3
+    assert consume("-e", limit).out == "0 1 "
+
+
+def test_an_old_format_names_the_way_out(kafka, consume):
+    old = bytearray(kafka.records(9))
+    old[MAGIC_AT] = 1
+    kafka.records = lambda offset: old
+    result = consume("-e")
+    assert result.code == ExitCode.FAILED and "--group" in result.err
+
+
+def test_client_settings_apply_but_cost_no_memory():
+    given = {"isolation.level": "READ_UNCOMMITTED", "fetch.max.bytes": "50MB", "client.rack": "a"}
+    given |= {"fetch.wait.max.ms": "2s", "max.partition.fetch.bytes": "0x10"}
+    target = Target((LEADER,), 1, tuple(given.items()))
+    assert read_settings(target, ends=False).fetch == (False, 2000, 1, 4 << 20, 16, "a")
+    assert read_settings(target, ends=True).fetch.wait_ms == 0
+
+
+@pytest.mark.parametrize("setting", ["isolation.level=comitted", "fetch.max.bytes=-1"])
+def test_a_wrong_client_setting_is_refused(consume, setting):
+    assert consume("-e", "-X", setting).code == ExitCode.USAGE
+
+
+def test_a_reader_that_has_left_ends_it_though_no_record_comes(monkeypatch) -> None:
+    readable, writable = os.pipe()
+    with open(writable, "w") as sink, monkeypatch.context() as patched:
+        patched.setattr(sys, "stdout", sink)
+        watch(Interrupts(), ReachabilityReporter(()))
+        os.close(readable)
+        with pytest.raises(BrokenPipeError):
+            watch(Interrupts(), ReachabilityReporter(()))

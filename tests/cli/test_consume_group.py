@@ -97,10 +97,16 @@ def is_record(event: Any) -> bool:
 TARGET = Target((Address("127.0.0.1", 1),), 1.0)
 
 
+def printing(reader, member):
+    for messages in reader.batches(member, is_record):
+        yield messages
+        reader.printed_all()
+
+
 def reading(member: Any, **how: Any) -> tuple[GroupReader, Iterator[list[Any]]]:
     asked = {"count": None, "until_end": False, "commit": True, **how}
     reader = GroupReader("g", ("t",), "earliest", **asked)
-    return reader, reader.settled(reader.batches(member, is_record))
+    return reader, printing(reader, member)
 
 
 def test_a_batch_that_may_not_have_been_printed_is_not_committed() -> None:
@@ -135,7 +141,7 @@ def test_no_more_than_is_wanted_is_taken_and_the_end_is_waited_for() -> None:
 def test_markers_and_aborted_records_at_the_end_leave_no_lag(start, events, commits):
     member = Member(events)
     reader = GroupReader("g", ("t",), start, count=None, until_end=True, commit=True)
-    list(reader.settled(reader.batches(member, is_record)))
+    list(printing(reader, member))
     reader.commit_printed(member, TARGET)
     assert member.commits == commits
 
@@ -165,7 +171,7 @@ def test_latest_passes_offsets_only_if_it_has_not_jumped(inherited, events, comm
     member = Member([*events, Event(5, end=True)])
     member.inherited, member.watermarks = TopicPartition("t", 0, inherited), (3, 5)
     reader = GroupReader("g", ("t",), "latest", count=None, until_end=True, commit=True)
-    list(reader.settled(reader.batches(member, is_record)))
+    list(printing(reader, member))
     reader.commit_printed(member, TARGET)
     assert member.commits == commits
 
@@ -252,3 +258,23 @@ def test_until_end_does_not_chase_the_end_of_a_busy_partition():
     assert next(source, None) is None
     reader.commit_printed(member, TARGET)
     assert (member.commits[-1], reader.held_back()) == ({0: 3}, {})
+
+
+@pytest.mark.parametrize(
+    ("inherited", "events", "skipped", "is_overtaken"),
+    [
+        pytest.param(OFFSET_INVALID, [Event(3)], None, False, id="a new group"),
+        pytest.param(3, [Event(4), Event(6), Event(8, end=True)], None, False, id="markers"),
+        pytest.param(1, [Event(3)], "1 to 2", False, id="before the first record"),
+        pytest.param(1, [Event(9, end=True)], "1 to 8", False, id="a jump to the end"),
+        pytest.param(0, [Event(0), Event(3)], "1 to 2", True, id="during the read"),
+    ],
+)
+def test_deleted_records_are_named(capsys, inherited, events, skipped, is_overtaken):
+    member = Member(events)
+    member.inherited, member.watermarks = TopicPartition("t", 0, inherited, "state"), (3, 9)
+    reader, source = reading(member)
+    next(source)
+    said = capsys.readouterr().err
+    assert f"the offsets {skipped} are skipped" in said if skipped else not said
+    assert bool(reader.overtaken) is is_overtaken

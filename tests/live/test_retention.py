@@ -7,10 +7,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from confluent_kafka import TopicPartition
 
-from cli.commands import consume
+from cli.records.partition_reader import SelectionReader, consume_partitions
+from cli.records.printing import RecordOutput
 from cli.records.ranges import RecordSelection
+from cli.records.rendering import formatter
 from cli.shared_options import Address, Target
 from partitions.tools.errors import Failed
 from tests.live.clients import Record
@@ -147,7 +148,7 @@ def consume_to_end(cluster, capfd):
         settings = (("auto.offset.reset", reset),) if reset else ()
         target = Target((Address(host, int(port)),), PATIENCE_S, settings)
         wanted = RecordSelection((topic,), until_end=True, **selection)
-        consume.consume_partitions(wanted, None, lambda record: b"%d " % record.offset(), target)
+        consume_partitions(wanted, RecordOutput(formatter("%o ")), target)
         printed = capfd.readouterr()
         return [int(offset) for offset in printed.out.split()], printed.err
 
@@ -155,17 +156,16 @@ def consume_to_end(cluster, capfd):
 
 
 def test_consume_follows_a_deletion_before_its_first_record(cluster, monkeypatch, consume_to_end):
-    client, ranges_of = ConfluentClient(cluster.bootstrap), consume.ranges_of
+    client, records = ConfluentClient(cluster.bootstrap), SelectionReader.records
 
     def read(topic, deleted_before, reset=None, **selection):
-        def ranges_then_deletion(*arguments):
-            found = ranges_of(*arguments)
+        def after_a_deletion(*arguments):
             client.delete_records(topic, deleted_before)
-            return found
+            return records(*arguments)
 
         create(cluster, topic)
         produce(cluster, topic, 0, 5)
-        monkeypatch.setattr(consume, "ranges_of", ranges_then_deletion)
+        monkeypatch.setattr(SelectionReader, "records", after_a_deletion)
         return consume_to_end(topic, reset, **selection)
 
     offsets, warning = read("some", 3)
@@ -179,28 +179,3 @@ def test_consume_follows_a_deletion_before_its_first_record(cluster, monkeypatch
     assert read("all", 5)[0] == []
     with pytest.raises(Failed, match="does not have the offset"):
         read("named", 3, offset=0)
-
-
-def test_a_deletion_fails_a_begun_read_unless_the_client_file_has_a_reset(
-    cluster, monkeypatch, consume_to_end
-):
-    client, arrived = ConfluentClient(cluster.bootstrap), consume.arrived
-
-    def read(topic, reset):
-        def overtaken(consumer, most):
-            """Let the first record through, and make the consumer fetch the second one late."""
-            events = arrived(consumer, most)
-            if events and events[0].error() is None and events[0].offset() == 0:
-                client.delete_records(topic, 3)
-                consumer.seek(TopicPartition(topic, 0, 1))
-                return events[:1]
-            return events
-
-        create(cluster, topic)
-        produce(cluster, topic, 0, 5)
-        monkeypatch.setattr(consume, "arrived", overtaken)
-        return consume_to_end(topic, reset)[0]
-
-    assert read("begun-latest", "latest") == [0, 3, 4]
-    with pytest.raises(Failed, match="does not have the offset"):
-        read("begun", None)

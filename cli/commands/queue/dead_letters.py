@@ -5,22 +5,16 @@ from __future__ import annotations
 import sys
 import time
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import NamedTuple
 
 import click
 
-from cli.commands.consume import consume_partitions
 from cli.commands.decoding import decode_option, decoding_if
 from cli.input.completion import complete_topics
+from cli.records.partition_reader import consume_partitions
+from cli.records.printing import RecordOutput
 from cli.records.ranges import RecordSelection
-from cli.records.rendering import (
-    HeaderReader,
-    Printer,
-    exact_headers,
-    formatter,
-    headers_of,
-    json_lines,
-)
+from cli.records.rendering import Printer, formatter, json_lines
 from cli.shared_options import (
     Target,
     dry_run_option,
@@ -30,6 +24,8 @@ from cli.shared_options import (
 )
 from cli.terminal.output import emit_json, for_terminal, note
 from metadata.input.text import hint, printable
+from partitions.records.unpacking import NeededFields, PartitionRecords
+from partitions.records.unsent import Unsent
 from partitions.tools.admin.connecting import complete, connected, run
 from partitions.tools.admin.queues.dead_letters import origin, topic_of
 from partitions.tools.admin.queues.journal import unsent_dead_letters
@@ -38,11 +34,6 @@ from partitions.tools.admin.queues.replay import Replay, ReplayOutcome, require_
 from partitions.tools.errors import Failed
 from partitions.tools.notices import ProgressReporter
 from partitions.tools.words import counted
-
-if TYPE_CHECKING:
-    from confluent_kafka import Message
-
-_VALUE = formatter("%s")
 
 
 @click.command(
@@ -77,47 +68,49 @@ def dead_letters(
         _replay(queue, dry_run, output, target)
 
 
+class _UnsentFilter(NamedTuple):
+    """Selects the dead letters that no replay has sent back."""
+
+    unsent: dict[int, Unsent]
+    needed: NeededFields = NeededFields(timestamps=False, keys=False, headers=False)
+
+    def select(self, records: PartitionRecords) -> PartitionRecords:
+        """Return the records that are still to be sent."""
+        if (known := self.unsent.get(records.partition)) is None:
+            return records
+        return records.select([row for row, at in enumerate(records.offsets) if at in known])
+
+
 def _print(queue: ShareQueue, decode: bool, output: str, target: Target) -> None:
-    topic, headers = require_dead_letter_topic(queue), exact_headers(target)
-    decoding = decoding_if(decode, target, headers)
-    unsent = {
-        topic_partition.partition: x
-        for topic_partition, x in run(target, unsent_dead_letters, topic).items()
-    }
-
-    def is_unsent(dead_letter: Message) -> bool:
-        known = unsent.get(dead_letter.partition() or 0)
-        return known is None or (dead_letter.offset() or 0) in known
-
+    topic = require_dead_letter_topic(queue)
+    decoding = decoding_if(decode, target)
+    unsent = run(target, unsent_dead_letters, topic)
     if output == "json":
-        printer = json_lines(terminal=sys.stdout.isatty(), headers=headers, decode=decoding)
+        printer = json_lines(terminal=sys.stdout.isatty(), decode=decoding)
     else:
-        printer = partial(
-            line, read_headers=headers, value=formatter("%s", decode=decoding), usual=queue.topic
-        )
-    wanted = RecordSelection((topic,), until_end=True)
-    note(f"{consume_partitions(wanted, None, printer, target, wants=is_unsent)} dead letters")
+        printer = Printer(partial(lines, value=formatter("%s", decode=decoding), usual=queue.topic))
+    out = RecordOutput(printer, _UnsentFilter({at.partition: x for at, x in unsent.items()}))
+    consume_partitions(RecordSelection((topic,), until_end=True), out, target)
+    note(f"{out.shown} dead letters")
     if decoding is not None:
         decoding.finish()
 
 
-def line(
-    message: Message,
-    read_headers: HeaderReader = headers_of,
-    value: Printer = _VALUE,
-    usual: str = "",
-) -> bytes:
-    """Format a dead letter as a line with its original offset and partition, the reason and the
+def lines(records: PartitionRecords, value: Printer, usual: str) -> bytes:
+    """Format each dead letter as a line with its original offset and partition, the reason and the
     value.
 
     The position is worded as in the worker's log. The original topic is named unless it is `usual`.
     """
-    headers = read_headers(message)
-    offset, partition, reason, _ = origin(headers)
-    if (topic := topic_of(headers)) not in ("", usual):
-        partition += b" of " + topic.encode()
-    text = b"message %s of partition %s, %s: %s" % (offset, partition, reason, value(message))
-    return for_terminal(printable(text) + "\n")
+    found = []
+    for row, headers in enumerate(records.headers):
+        offset, partition, reason, _ = origin(headers)
+        if (topic := topic_of(headers)) not in ("", usual):
+            partition += b" of " + topic.encode()
+        shown = value.render(records.cut(row, row + 1))
+        text = b"message %s of partition %s, %s: %s" % (offset, partition, reason, shown)
+        found.append(for_terminal(printable(text) + "\n"))
+    return b"".join(found)
 
 
 def _replay(queue: ShareQueue, dry_run: bool, output: str, target: Target) -> None:

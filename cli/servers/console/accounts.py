@@ -140,6 +140,10 @@ class _Connection:
         self._calls = 0
 
     @property
+    def is_receiving_records(self) -> bool:
+        return self._inner.is_receiving_records
+
+    @property
     def is_closed(self) -> bool:
         if self.is_retired and not self._calls:
             self.close()

@@ -31,13 +31,12 @@ from partitions.client import (
     results,
     topics,
 )
-from partitions.client.records import whole
 from partitions.copy.cluster.current_broker import latest_metadata
 from partitions.copy.cluster.describing import hidden
 from partitions.copy.model import JOURNAL, CopyUnavailable, pages
 from partitions.copy.phases import for_each
 from partitions.errors import ErrorCode
-from partitions.records import Record, build_batch, iter_records, split_batches
+from partitions.records import Record, build_batch, iter_records, split_batches, whole
 
 OFFSETS: Final = "offsets"
 """The section of a mirror's journal for consumer group offsets. It maps a group and partition to

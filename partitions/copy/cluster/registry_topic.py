@@ -23,10 +23,9 @@ from partitions.client import (
     records,
 )
 from partitions.client.configs import ConfigOwnerType
-from partitions.client.records import whole
 from partitions.copy.model import JOURNAL, SCHEMAS, pages
 from partitions.errors import KafkaError
-from partitions.records import iter_records, split_batches
+from partitions.records import iter_records, split_batches, whole
 from partitions.registry.records import decode_key
 
 SETTING: Final = "schema.registry.topic"

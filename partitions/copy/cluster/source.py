@@ -27,7 +27,6 @@ from partitions.client import (
 )
 from partitions.client.pipeline import IN_FLIGHT_MAX
 from partitions.client.read_ends import await_final_records, begin_with_final_records
-from partitions.client.records import whole
 from partitions.copy.batches import fetched_chunk, last_batch_of
 from partitions.copy.cluster.current_broker import CurrentBroker
 from partitions.copy.cluster.describing import (
@@ -60,7 +59,7 @@ from partitions.copy.model import (
 )
 from partitions.copy.phases import Phase, for_each
 from partitions.errors import ErrorCode, KafkaError
-from partitions.records import parse_header, split_batches
+from partitions.records import parse_header, split_batches, whole
 from raftlog.thresholds import threshold
 
 PARTITION_BYTES = threshold(4 * 1024 * 1024, tiny=(2000,))

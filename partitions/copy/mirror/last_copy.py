@@ -143,6 +143,10 @@ class _ImpatientConnection:
         self._is_silent = is_silent
 
     @property
+    def is_receiving_records(self) -> bool:
+        return self._connection.is_receiving_records
+
+    @property
     def is_closed(self) -> bool:
         return self._connection.is_closed
 

@@ -103,6 +103,7 @@ def network(target: Target) -> Network:
     return sockets.Sockets(
         dict(target.client_settings).get("client.id", CLIENT_ID),
         security(target),
+        response_bytes_max=target.response_bytes_max or wire.FRAME_BYTES_MAX,
         lookup_s=target.timeout_s,
         on_slow_lookup=lambda host: note(f"quorate: waiting for the name server to resolve {host}"),
         doubts_settings=True,

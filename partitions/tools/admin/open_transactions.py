@@ -6,21 +6,24 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Final
+from typing import Final, TypeVar
 
 from partitions.client import Client, TopicPartition
-from partitions.client.read_ends import ALL_TIMES, ReadEnds, await_final_records
+from partitions.client.read_ends import ReadEnds, await_final_records
+from partitions.records.unpacking import ALL_TIMES
 from partitions.tools.admin.topic_partitions import TopicAndPartition
 from partitions.tools.errors import Differs
 from partitions.tools.notices import waiting
+
+P = TypeVar("P", bound=TopicAndPartition)
 
 _NAMED_MAX: Final = 10
 
 
 async def read_ends(
     client: Client,
-    ends: Mapping[TopicAndPartition, int],
-    wanted: Mapping[TopicAndPartition, range],
+    ends: Mapping[P, int],
+    wanted: Mapping[P, range],
     patience_s: float,
     times: range = ALL_TIMES,
     on_step: Callable[[], object] = lambda: None,

@@ -1,4 +1,4 @@
-"""Wraps librdkafka, with which commands and tables produce and consume records.
+"""Wraps librdkafka, with which commands produce records, and consume them in groups.
 
 `clients` creates its producers and consumers, and converts their errors to ours. `messages` takes
 what a consumer has fetched. `headers` fetches the headers that librdkafka cannot decode.

@@ -36,10 +36,6 @@ if TYPE_CHECKING:
     from confluent_kafka.admin import ClusterMetadata
 
 
-CONSUMER_GROUP = "quorate-cli"
-"""librdkafka requires a group id, and looks up that group's coordinator. This group is never
-joined, and no offsets are committed under it, so the user needs no permission for it."""
-
 SUSPICIOUS_S = 1.0
 """After this many seconds without a response, check whether the broker requires TLS or SASL."""
 
@@ -170,8 +166,7 @@ def polled(client: Producer) -> Iterator[None]:
 
 
 def consumer(target: Target, **more: Any) -> Consumer:
-    """Check that the cluster is reachable, and create a consumer. Unless `more` has a `group.id`,
-    the caller must `assign` its partitions."""
+    """Check that the cluster is reachable, and create a consumer for `more`'s `group.id`."""
     reach(target)
     return new_consumer(target, **more)
 
@@ -180,10 +175,9 @@ def new_consumer(target: Target, **more: Any) -> Consumer:
     """Create a consumer like `consumer`, but also while the cluster is unreachable."""
     from confluent_kafka import Consumer, KafkaException
 
-    defaults = {"group.id": CONSUMER_GROUP, "enable.auto.commit": False}
-    group = {"group.id": more["group.id"]} if "group.id" in more else {}  # not the client file's
+    group = {"group.id": more["group.id"]}  # not the client file's
     try:
-        return Consumer(settings(target, **{**defaults, **more}) | group)
+        return Consumer(settings(target, **more) | group)
     except KafkaException as error:
         refuse_settings(error)
 
@@ -281,13 +275,10 @@ def fail(error: KafkaError, target: Target, doing: str) -> NoReturn:
     raise kind(f"{doing}: {told(error)} ({target.servers})", advice)
 
 
-def passes_by_itself(error: KafkaError, *, in_group: bool = False) -> bool:
-    """Return whether librdkafka recovers from this error by retrying. A consumer that is not
-    `in_group` also keeps reading if it is denied access to `CONSUMER_GROUP`."""
+def passes_by_itself(error: KafkaError) -> bool:
+    """Return whether librdkafka's consumer recovers from this error by retrying."""
     from confluent_kafka import KafkaError as Codes
 
-    if error.code() == Codes.GROUP_AUTHORIZATION_FAILED:
-        return not in_group
     passing = (
         Codes._MAX_POLL_EXCEEDED,  # the reader of the output was slow: librdkafka rejoins the group
         Codes._UNKNOWN_PARTITION,  # no leader for now: that it exists was checked before

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from partitions.client import Client, ClientError, TopicPartition
-from partitions.client.records import fetch
+from partitions.client.records import batches_in, fetch
 from partitions.errors import KafkaError
-from partitions.records import iter_records, with_visibility
+from partitions.records import iter_records
+from partitions.records.unpacking import Headers
 from partitions.tools.admin.connecting import run
 from partitions.tools.errors import Failed
 from partitions.tools.target import Target
@@ -26,12 +27,12 @@ class StoredHeaders:
 
     def __init__(self, target: Target) -> None:
         self._target = target
-        self._fetched: dict[tuple[TopicPartition, int], Any] = {}
+        self._fetched: dict[tuple[TopicPartition, int], Headers] = {}
         """The headers of all records in the last Fetch response, by partition and offset. If
         librdkafka cannot decode one record's header names, the next records probably need this
         too."""
 
-    def of(self, message: Message) -> Any:
+    def of(self, message: Message) -> Headers:
         """Return the headers of a consumed message. Fail if its leader does not send the record."""
         partition = TopicPartition(message.topic() or "", message.partition() or 0)
         offset = message.offset() or 0
@@ -47,12 +48,12 @@ class StoredHeaders:
 
 async def _headers_from(
     client: Client, partition: TopicPartition, first: int
-) -> dict[tuple[TopicPartition, int], Any]:
+) -> dict[tuple[TopicPartition, int], Headers]:
     found = {}
     size = 0
     with suppress(ClientError, KafkaError):  # the batches before it count
         part = await fetch(client, partition, first, max_bytes=FETCH_BYTES)
-        for _, batch, shown in with_visibility(part.records or b"", ()):
+        for _, batch, shown in batches_in(part):
             if shown:
                 for record in iter_records(batch, errors="surrogateescape"):
                     found[partition, record.offset] = record.headers

@@ -1,19 +1,13 @@
-"""Takes messages and watermarks from librdkafka's consumer, and headers from these messages."""
+"""Takes messages and watermarks from librdkafka's consumer."""
 
 from __future__ import annotations
 
-from operator import methodcaller
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from confluent_kafka import Consumer, Message
 
 POLL_S = 0.2
-
-ask_headers = methodcaller("headers")
-"""Call this instead of `message.headers()`. For a name that it cannot decode, confluent-kafka sets
-an exception and returns a broken list. Python notices that in this call, but not in a direct one
-that it has optimized."""
 
 
 def arrived(client: Consumer, most: int) -> list[Message]:

@@ -52,20 +52,6 @@ class _RenewingConsumer:
     def __getattr__(self, name: str) -> Any:
         return getattr(self._client, name)
 
-    def assign(self, partitions: list[TopicPartition]) -> None:
-        self._positions = {(each.topic, each.partition): each.offset for each in partitions}
-        self._topic_count = len({each.topic for each in partitions})
-        self._client.assign(partitions)
-
-    def incremental_assign(self, partitions: list[TopicPartition]) -> None:
-        self._positions.update({(each.topic, each.partition): each.offset for each in partitions})
-        self._topic_count = len({topic for topic, _ in self._positions})
-        self._client.incremental_assign(partitions)
-
-    def incremental_unassign(self, partitions: list[TopicPartition]) -> None:
-        self._forget(partitions)
-        self._client.incremental_unassign(partitions)
-
     def subscribe(self, topics: list[str], on_assign: Rebalance, on_revoke: Rebalance) -> None:
         self._subscription = topics, on_assign, on_revoke
         self._topic_count = len(topics)
@@ -92,8 +78,7 @@ class _RenewingConsumer:
             error = event.error()
             if error is None or error.code() == error._PARTITION_EOF:
                 partition = event.topic() or "", event.partition() or 0
-                if self._subscription is not None or partition in positions:
-                    positions[partition] = (event.offset() or 0) + (error is None)
+                positions[partition] = (event.offset() or 0) + (error is None)
         return events
 
     def _latest(self, events: list[Message]) -> Collection[Message]:
@@ -114,8 +99,6 @@ class _RenewingConsumer:
             self._positions.pop((each.topic, each.partition), None)
 
     def _renew(self) -> None:
-        from confluent_kafka import TopicPartition
-
         target = self._target.renewed()
         settings = dict(target.client_settings)
         if settings == self._seen:
@@ -135,9 +118,7 @@ class _RenewingConsumer:
         positions = dict(self._positions)
         clients.close(self._client)  # A member of a group commits, and leaves.
         self._client, self._in_use = successor, settings
-        if self._subscription is None:
-            self.assign([TopicPartition(*each, offset) for each, offset in positions.items()])
-        else:
+        if self._subscription is not None:
             self._positions, self._inherited = {}, self._inherited | positions
             self.subscribe(*self._subscription)
 

@@ -7,9 +7,13 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
+import numpy as np
+
 from partitions.client import Client, TopicPartition
-from partitions.client.offsets import EARLIEST, LATEST
-from partitions.client.read_ends import times_between
+from partitions.client.offsets import LATEST
+from partitions.client.ranges import TimeRange
+from partitions.client.reader import LostOffsets
+from partitions.records.unpacking import ALL_FIELDS, NeededFields
 from partitions.tools.admin.connecting import run
 from partitions.tools.admin.open_transactions import lacking_ends, read_ends
 from partitions.tools.admin.topic_partitions import (
@@ -19,13 +23,9 @@ from partitions.tools.admin.topic_partitions import (
     positions,
 )
 from partitions.tools.errors import Denied, Failed
-from partitions.tools.tables.fetching import (
-    NOTHING_UNUSED,
-    DeletedRange,
-    RecordColumns,
-    Unused,
-    fetch,
-)
+from partitions.tools.reading.bounds import bounds_of, offsets_at
+from partitions.tools.reading.records import note_later_start
+from partitions.tools.tables.fetching import DeletedRange, RecordColumns, fetch
 from partitions.tools.tables.latest import LatestValueFilter
 from partitions.tools.tables.options import Offsets, TableOptions
 from partitions.tools.target import Target
@@ -48,12 +48,15 @@ class TopicSnapshot:
         topic: str,
         options: TableOptions,
         on_poll: Callable[[int], None],
-        unused: Unused = NOTHING_UNUSED,
+        needed: NeededFields = ALL_FIELDS,
     ) -> None:
-        has_times = options.since_ms is not None or options.until_ms is not None
-        self._unused = Unused(unused.keys, unused.timestamps and not has_times)
+        self._times = TimeRange(options.since_ms, options.until_ms, options.lateness_ms)
+        self._needed = needed._replace(timestamps=needed.timestamps or self._times.is_bounded)
         if options.latest:
-            self._unused = NOTHING_UNUSED
+            self._needed = ALL_FIELDS
+        self._begun: set[int] = set()
+        """The partitions whose first offset is fixed, because the user has named it, or because a
+        record was fetched."""
         self._target, self._topic, self._options, self._on_poll = target, topic, options, on_poll
         self._whole: dict[int, range] = {}
         self._without_late: dict[int, range] = {}
@@ -69,52 +72,29 @@ class TopicSnapshot:
             if isinstance(bound, Mapping):
                 await existing(client, [PartitionSelection(self._topic, tuple(bound))])
         topic_id = await client.topic_id(self._topic)
-
-        async def at(time_ms: int | None, *, committed: bool = True) -> dict[int, int]:
-            if time_ms is None:
-                return {}
-            found = await positions(client, dict.fromkeys(partitions, time_ms), committed=committed)
-            return {
-                topic_partition[1]: offset
-                for topic_partition, offset in found.required().items()
-                if offset >= 0
-            }
-
-        high_watermarks, ends = await client.network.gather(
-            [at(LATEST, committed=False), at(LATEST)]
-        )
-        # Timestamps need not rise with offsets, and no request finds the last record before a time.
-        # So only the user can tell that the rest of a partition has no row.
-        late = {}
-        if options.until_ms is not None and options.lateness_ms is not None:
-            late = await at(min(options.until_ms + options.lateness_ms, 2**63 - 1), committed=False)
-
-        def stop_of(partition: int, end: int) -> int:
-            return min(end, late.get(partition, end), _bound(options.end_offset, partition, end))
-
+        bounds = await bounds_of(client, partitions, self._times, committed=True)
+        wanted = {}
+        for each, (first, _, _, timely) in bounds.items():
+            given = _bound(options.start_offset, each.partition, -1)
+            if given >= 0:
+                self._begun.add(each.partition)
+            stop = min(timely.stop, _bound(options.end_offset, each.partition, timely.stop))
+            wanted[each] = range(max(timely.start, first if given < 0 else given), stop)
         settled = await read_ends(
             client,
-            {(self._topic, partition): end for partition, end in ends.items()},
-            {
-                (self._topic, n): range(_bound(options.start_offset, n, 0), stop_of(n, high))
-                for n, high in high_watermarks.items()
-            },
+            {each: own.end for each, own in bounds.items()},
+            {each: range(x.start, min(x.stop, bounds[each].high)) for each, x in wanted.items()},
             self._target.patience_s,
-            times_between(options.since_ms, options.until_ms),
+            self._times.timestamps,
             lambda: self._on_poll(0),
         )
-        ends = {partition: end for (_, partition), end in settled.ends.items()}
         self.held_back = lacking_ends(settled)
-        firsts, since = await at(EARLIEST), await at(options.since_ms)
-        until = await at(options.until_ms)
-        for partition, end in ends.items():
-            start = _bound(options.start_offset, partition, firsts[partition])
-            if options.since_ms is not None:
-                start = max(start, since.get(partition, end))
-            stop = stop_of(partition, end)
-            self.ranges[partition] = range(start, stop)
-            self._without_late[partition] = range(start, min(stop, until.get(partition, stop)))
-            self._whole[partition] = range(firsts[partition], end)
+        until = await offsets_at(client, partitions, options.until_ms)
+        for each, end in settled.ends.items():
+            start, stop = wanted[each].start, min(end, wanted[each].stop)
+            self.ranges[each.partition] = range(start, stop)
+            self._without_late[each.partition] = range(start, min(stop, until.get(each, stop)))
+            self._whole[each.partition] = range(bounds[each].first, end)
         return topic_id
 
     @property
@@ -160,14 +140,31 @@ class TopicSnapshot:
             yield self._in_time(found) if isinstance(found, RecordColumns) else found
 
     def _fetch(self, ranges: dict[int, range]) -> Iterator[RecordColumns | DeletedRange]:
-        return fetch(self._target, self._topic, ranges, self._on_poll, self._unused)
+        for found in fetch(self._target, self._topic, ranges, self._on_poll, self._needed):
+            if not isinstance(found, LostOffsets):
+                self._begun.update(np.unique(found.partitions).tolist())
+                yield found
+                continue
+            number = found.partition.partition
+            if found.has_begun or number in self._begun:
+                last = min(found.resumed, ranges[number].stop) - 1
+                offsets = f"the offsets {found.position} to {last}"
+                cause = f"retention or a trim has deleted {offsets} before they were read"
+                yield DeletedRange(number, found.position, cause)
+            elif found.resumed > self.ranges[number].start:
+                self._start_at(number, found.resumed)
+
+    def _start_at(self, number: int, offset: int) -> None:
+        """Let a partition begin at its new log start."""
+        for ranges in (self.ranges, self._without_late):
+            ranges[number] = range(offset, ranges[number].stop)
+        note_later_start([TopicPartition(self._topic, number)])
 
     def _in_time(self, records: RecordColumns) -> RecordColumns:
-        if self._options.since_ms is not None:
-            records = records.where(records.timestamps >= self._options.since_ms)
-        if self._options.until_ms is not None:
-            records = records.where(records.timestamps < self._options.until_ms)
-        return records
+        if not self._times.is_bounded:
+            return records
+        wanted, times = self._times.timestamps, records.timestamps
+        return records.where((times >= wanted.start) & (times <= wanted.stop - 1))
 
     def _latest(self) -> Iterator[RecordColumns | DeletedRange]:
         """Yield only the latest record of each key, even while compaction runs.

@@ -10,10 +10,11 @@ from typing import Any, Final, NoReturn
 import numpy as np
 import pyarrow as pa
 
+from partitions.records.unpacking import NeededFields
 from partitions.tools.errors import Invalid
 from partitions.tools.tables import json_fields
 from partitions.tools.tables.columns import Column, Misfit
-from partitions.tools.tables.fetching import DeletedRange, RecordColumns, Unused
+from partitions.tools.tables.fetching import DeletedRange, RecordColumns
 from partitions.tools.tables.formats.arrow_types import (
     JSON_TEXT,
     Path,
@@ -95,8 +96,8 @@ class TopicTable:
             selection = None  # Any field can be the cause of an error.
         given = _given_type(options.schema)
         self._has_key = is_selected(selection, "_key")
-        unused = Unused(keys=not self._has_key, timestamps=not is_selected(selection, "_timestamp"))
-        self._snapshot = TopicSnapshot(target, topic, options, on_poll, unused)
+        needed = NeededFields(timestamps=is_selected(selection, "_timestamp"), keys=self._has_key)
+        self._snapshot = TopicSnapshot(target, topic, options, on_poll, needed)
         self.held_back = self._snapshot.held_back
         self._key = Column(
             "key",

@@ -65,15 +65,6 @@ def test_a_producer_connects_to_all_brokers_at_once(quorate, mock, used):
     assert used["enable.sparse.connections"] is False
 
 
-@pytest.mark.parametrize("own", [None, "500", "8s"])
-def test_a_read_that_ends_waits_briefly_at_the_end(quorate, mock, used, own):
-    """A longer wait would use up `--timeout-ms` before the first record."""
-    mock.create("read")
-    options = ("-X", f"fetch.wait.max.ms={own}") if own else ()
-    assert quorate("consume", "read", "-e", "-b", mock.bootstrap, *options).code == ExitCode.OK
-    assert str(used["fetch.wait.max.ms"]) == "50"
-
-
 def test_a_queue_keeps_its_guarantees(mock, used):
     mock.create("jobs")
     weak = (("acks", "0"), ("enable.idempotence", "false"))
@@ -88,10 +79,10 @@ def test_a_consumers_file(quorate, default, monkeypatch, options, start):
     Path("c").write_text("auto.offset.reset=latest\nenable.partition.eof=false")
     found = {}
 
-    def consume_group(reader, count, printer, target, idle_ms):
+    def consume_group(reader, out, target, idle_ms):
         found.update(clients.settings(target, **reader.settings()))
 
-    monkeypatch.setattr("cli.commands.consume.consume_group", consume_group)
+    monkeypatch.setattr("cli.records.group_consuming.consume_group", consume_group)
     quorate("consume", "t", "-g", "g", "-b", default.address, "--consumer.config", "c", *options)
     assert (found["auto.offset.reset"], found["enable.partition.eof"]) == (start, True)
 

@@ -8,7 +8,8 @@ import pytest
 
 from cli.records.filters import InvalidPattern, RecordFilter
 from cli.records.readable import without_needless_escapes
-from partitions.records import HEADER_BYTES, Record, build_batch, iter_records
+from partitions.records import Record, build_batch, with_visibility
+from partitions.records.unpacking import unpacked
 
 ORDER = {
     "name": "Müller 🙂",
@@ -34,10 +35,14 @@ def decode(record: Record, field: str):
     return (ORDER,) if field == "value" and record.value == FRAMED.value else None
 
 
+def stored(*records: Record):
+    batch = build_batch(records, base_timestamp=0)
+    (found,) = unpacked("t", 0, list(with_visibility(batch, ())))
+    return found
+
+
 def finds(wanted: RecordFilter, *records: Record) -> bool:
-    batch = bytes(build_batch(records, base_timestamp=0))
-    stored = list(iter_records(batch))
-    return wanted.may_be_in(batch[HEADER_BYTES:]) and any(map(wanted.wants, stored))
+    return bool(wanted.select(stored(*records)))
 
 
 @pytest.mark.parametrize("record", [PLAIN, FRAMED], ids=["json", "schema"])
@@ -93,9 +98,26 @@ def test_any_number_is_noticed_behind_plain_records(number: int) -> None:
         assert finds(RecordFilter(str(number)), HAY, record)
 
 
-def test_plain_batches_without_the_word_are_passed_over() -> None:
-    batch = bytes(build_batch([HAY] * 300, base_timestamp=0))
-    assert not RecordFilter("needle").may_be_in(batch[HEADER_BYTES:])
+def test_only_records_with_the_word_are_looked_at() -> None:
+    hits = [HAY._replace(value=b"NEEDLE needle"), HAY._replace(key=b"a needle")]
+    hits += [HAY._replace(value=rb'"\u006eeedle"'), HAY._replace(headers=(("needle", None),))]
+    records = stored(*[each for hit in hits for each in (hit, HAY, Record())])
+    assert RecordFilter("needle").candidates(records) == [0, 3, 6, 9]
+    assert RecordFilter("needle").select(records).offsets == [0, 3, 6, 9]
+
+
+@pytest.mark.parametrize(
+    ("value", "holds"),
+    [
+        (b'{"b": [{"a": 0}], "a": 0.2}', True),
+        (b'{"a": 0.1}', False),
+        (b'{"b": NaN, "a": 1, "c": "\xff"}', True),
+        (b'{"a": 1, "b": }', False),
+        (b'{"a": Infinity}', False),
+    ],
+)
+def test_a_condition_parses_only_its_member_but_all_must_be_json(value, holds) -> None:
+    assert finds(RecordFilter(fields=["a>0.1"]), Record(value=value)) is holds
 
 
 def test_json_keeps_its_meaning_without_needless_escapes() -> None:

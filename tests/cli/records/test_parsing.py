@@ -18,35 +18,8 @@ from cli.records.rendering import formatter, json_lines
 from metadata.input.files import InvalidFile
 from tests.cli.conftest import Runner
 from tests.cli.mock_cluster import MockCluster
+from tests.cli.records.kit import single
 from tests.metadata.input.saving import WAYS, saved
-
-
-class Shown:
-    """A record as the client library hands it out."""
-
-    def __init__(self, key: bytes | None, value: bytes | None, headers: Any = None) -> None:
-        self._parts = key, value, headers
-
-    def key(self) -> bytes | None:
-        return self._parts[0]
-
-    def value(self) -> bytes | None:
-        return self._parts[1]
-
-    def headers(self) -> Any:
-        return self._parts[2]
-
-    def topic(self) -> str:
-        return "t"
-
-    def partition(self) -> int:
-        return 3
-
-    def offset(self) -> int:
-        return 9
-
-    def timestamp(self) -> tuple[int, int]:
-        return 1, 1_700_000_000_000
 
 
 def text(data: bytes, **how: Any) -> list[Outgoing]:
@@ -181,19 +154,19 @@ def test_binary_lines_stay_as_they_are() -> None:
 
 
 def test_what_is_consumed_as_json_can_be_produced_again() -> None:
-    record: Any = Shown(b"\xff", b"v", [("h", b"1"), ("n", None)])
+    record = single(b"\xff", b"v", [("h", b"1"), ("n", None)], timestamp=1_700_000_000_000)
     for encoding in ("text", "hex", "base64"):
-        line = json_lines(encoding, encoding)(record)
+        line = json_lines(encoding, encoding).render(record)
         assert list(json_records(io.BytesIO(line))) == [
             Outgoing(b"\xff", b"v", [("h", b"1"), ("n", None)], 1_700_000_000_000, 3)
         ]
 
 
 def test_templates_with_headers_sizes_and_encodings() -> None:
-    record: Any = Shown(b"\x00k", b"v\xff", [("a", b"1"), ("b", None)])
-    assert formatter(r"%h|%K|%S|%k", "hex", "base64")(record) == b"a=1,b=|2|2|006b"
-    assert formatter("%s", "hex", "base64")(record) == b"dv8="
-    assert formatter("%k%h")(Shown(None, None)) == b""  # type: ignore[arg-type]
+    record = single(b"\x00k", b"v\xff", [("a", b"1"), ("b", None)])
+    assert formatter(r"%h|%K|%S|%k", "hex", "base64").render(record) == b"a=1,b=|2|2|006b"
+    assert formatter("%s", "hex", "base64").render(record) == b"dv8="
+    assert formatter("%k%h").render(single(None, None)) == b""
 
 
 def test_a_topic_is_copied_with_all_that_its_records_have(

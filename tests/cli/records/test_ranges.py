@@ -3,21 +3,19 @@
 from __future__ import annotations
 
 import random
-from types import SimpleNamespace
 
 import pytest
 
 from cli.records import ranges
 from cli.records.ranges import by_time, last_records
+from partitions.records import Record
+from partitions.records.unpacking import PartitionRecords
 
 
-def record(partition: int, offset: int, time_ms: int) -> SimpleNamespace:
-    return SimpleNamespace(
-        topic=lambda: "t",
-        partition=lambda: partition,
-        offset=lambda: offset,
-        timestamp=lambda: (1, time_ms),
-    )
+def record(partition: int, offset: int, time_ms: int) -> PartitionRecords:
+    single = PartitionRecords("t", partition)
+    single.append(Record(offset, time_ms))
+    return single
 
 
 @pytest.mark.parametrize("seed", range(30))
@@ -30,11 +28,11 @@ def test_the_last_records_are_the_newest(seed: int, monkeypatch: pytest.MonkeyPa
         records.append(record(partition, ends[partition], time_ms))
         ends[partition] += rng.choice([1, 1, 2, 500])
 
-    def read(wanted: ranges.Ranges) -> list[SimpleNamespace]:
+    def read(wanted: ranges.Ranges) -> list[PartitionRecords]:
         found = [
-            each for each in records if each.offset() in wanted.get(ranges.partition_of(each), ())
+            each for each in records if each.offsets[0] in wanted.get(("t", each.partition), ())
         ]
-        return sorted(found, key=lambda each: each.partition())
+        return sorted(found, key=lambda each: each.partition)
 
     count = rng.randint(1, 30)
     logs = {("t", partition): range(end) for partition, end in enumerate(ends)}

@@ -19,7 +19,7 @@ from cli.records.rendering import formatter, json_lines
 from cli.terminal.output import echo, emit_bytes, emit_json, note, show_failure, tolerate_any_text
 from metadata.input.text import hint, printable, shell_word
 from partitions.tools.errors import Failed
-from tests.cli.terminal.test_output import FakeMessage
+from tests.cli.records.kit import single
 
 ROOT = Path(__file__).parents[3]
 NAME = "a\x1b[2J\nb\x7f\x9b\u202e é"
@@ -29,6 +29,7 @@ WRITES = re.compile(
     r"|(from|import) rich\b(?!`)|\bprint\(|click\.(confirm|prompt)\((?!\s*(printable|f?\"))"
 )
 MAY_WRITE = {
+    "records/printing.py",
     "terminal/output.py",
     "commands/completion.py",
 }
@@ -122,12 +123,11 @@ def test_json_is_exact_in_every_locale(encoding, monkeypatch):
 def test_only_a_terminal_gets_escapes_in_records(capsysbinary, monkeypatch):
     data = NAME.encode() + b"\xfc"
     key, value = SHOWN + r"\xfc", SHOWN.replace(r"\n", "\n") + r"\xfc"
-    shown = formatter(r"\x1b[1m%k %s", terminal=True)(FakeMessage(data, data))
+    shown = formatter(r"\x1b[1m%k %s", terminal=True).render(single(data, data))
     assert shown.decode() == f"\x1b[1m{key} {value}"
-    record = FakeMessage(None, NAME.encode())
-    record.headers = lambda: [(NAME, None)]
-    line = json_lines(terminal=True)(record).decode().removesuffix("\n")
-    assert line.isprintable() and json.loads(line) == json.loads(json_lines()(record))
+    record = single(None, NAME.encode(), [(NAME, None)])
+    line = json_lines(terminal=True).render(record).decode().removesuffix("\n")
+    assert line.isprintable() and json.loads(line) == json.loads(json_lines().render(record))
     emit_bytes(data)
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
     emit_bytes(data)

@@ -16,37 +16,13 @@ from cli.records.rendering import formatter
 from cli.terminal import output
 from cli.terminal.output import emit_record, emit_rows
 from tests.cli.conftest import Runner
+from tests.cli.records.kit import single
 
 ROWS: list[dict[str, Any]] = [
     {"name": "a", "replicas": [1, 2], "leader": None, "hidden": 1},
     {"name": "a long name " * 10, "replicas": [], "leader": 3, "hidden": 2},
 ]
 COLUMNS = {"name": "NAME", "leader": "LEADER", "replicas": "REPLICAS"}
-
-
-class FakeMessage:
-    """What a formatter looks at."""
-
-    def __init__(self, key: bytes | None, value: bytes | None) -> None:
-        self._key, self._value = key, value
-
-    def topic(self) -> str:
-        return "t"
-
-    def partition(self) -> int:
-        return 3
-
-    def offset(self) -> int:
-        return 44
-
-    def key(self) -> bytes | None:
-        return self._key
-
-    def value(self) -> bytes | None:
-        return self._value
-
-    def timestamp(self) -> tuple[int, int]:
-        return 1, 555
 
 
 def test_json_carries_every_key(capsys: pytest.CaptureFixture[str]) -> None:
@@ -102,8 +78,8 @@ def test_a_record_is_an_object_or_lines(capsys: pytest.CaptureFixture[str]) -> N
     ],
 )
 def test_templates(template: str, shown: bytes) -> None:
-    message: Any = FakeMessage(b"k", b"v")
-    assert formatter(template)(message) == shown
+    message = single(b"k", b"v")
+    assert formatter(template).render(message) == shown
 
 
 @pytest.mark.parametrize(("template", "token"), [("%s %q", "%q"), ("100%", "%"), ("% s", "% ")])
@@ -115,13 +91,13 @@ def test_letters_that_mean_nothing_are_refused(quorate: Runner, template: str, t
 
 @given(st.binary(), st.binary())
 def test_what_a_record_holds_is_never_read_as_a_template(key: bytes, value: bytes) -> None:
-    message: Any = FakeMessage(key, value)
-    assert formatter("%k%s")(message) == key + value
+    message = single(key, value)
+    assert formatter("%k%s").render(message) == key + value
 
 
 def test_a_missing_key_or_value_shows_as_nothing() -> None:
-    message: Any = FakeMessage(None, None)
-    assert formatter("[%k|%s]")(message) == b"[|]"
+    message = single(None, None)
+    assert formatter("[%k|%s]").render(message) == b"[|]"
 
 
 def test_names_do_not_command_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:

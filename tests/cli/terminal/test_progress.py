@@ -118,8 +118,6 @@ def test_ctrl_c_does_not_wait_for_an_answer_that_does_not_come(command: tuple[st
             stderr=subprocess.PIPE,
         )
         try:
-            if command[0] == "consume":
-                silent.accept()[0].close()  # to see whether anybody is there
             asking, _ = silent.accept()
             with asking:
                 asking.settimeout(LONG_S)

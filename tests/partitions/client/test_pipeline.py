@@ -65,6 +65,15 @@ class Line:
         self.unanswered += self.pipeline.start(self.now_s)
 
 
+@pytest.mark.parametrize(("asked", "deadline_s"), [(wire.fetch.FetchRequest(), 18), (READ, 10)])
+def test_only_the_parts_of_a_fetch_response_start_its_timeout_again(asked, deadline_s):
+    pipeline = RequestPipeline(wire.WireClient("test"))
+    pipeline.add(PipelinedCall(asked, 4, 10, False, lambda: None), 0)
+    pipeline.start(0)
+    pipeline.receive((1000).to_bytes(4) + b"part", 8)
+    assert (pipeline.deadline_s(), pipeline.is_receiving_records) == (deadline_s, asked is not READ)
+
+
 def test_only_what_is_safe_to_repeat_and_no_long_poll_overlaps():
     def overlaps(request, idempotent=False, wait_s=0):
         return may_overlap(request, idempotent=idempotent, wait_s=wait_s)

@@ -7,7 +7,8 @@ from unittest.mock import AsyncMock
 import pytest
 
 from partitions.client import TopicPartition, read_ends, transactions
-from partitions.client.read_ends import await_final_records, times_between
+from partitions.client.ranges import TimeRange
+from partitions.client.read_ends import await_final_records
 from partitions.testing import SimCluster
 from partitions.testing.logs import quiet_logs
 from tests.partitions.kit import TIME_MS, batch_of
@@ -90,9 +91,9 @@ def test_only_wanted_records_are_waited_for(log):
     log.write("plain")
     log.write("open")
     assert log.read(stop=1) == log.read(start=2) == NO_WAIT
-    assert log.read(times=times_between(None, TIME_MS)) == NO_WAIT
-    assert log.read(times=times_between(TIME_MS + 1, None)) == NO_WAIT
-    assert log.read(times=times_between(TIME_MS, TIME_MS + 1)) == FAILS
+    assert log.read(times=TimeRange(None, TIME_MS).timestamps) == NO_WAIT
+    assert log.read(times=TimeRange(TIME_MS + 1, None).timestamps) == NO_WAIT
+    assert log.read(times=TimeRange(TIME_MS, TIME_MS + 1).timestamps) == FAILS
 
 
 def test_the_wait_ends_with_the_transaction_although_another_is_open(log):

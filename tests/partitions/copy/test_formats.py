@@ -11,7 +11,6 @@ import pytest
 from msgspec.structs import replace
 
 from docs.generators.metric_tables import markdown
-from partitions.client.records import whole
 from partitions.copy import metrics
 from partitions.copy.backup import layout
 from partitions.copy.backup.packed import PackedList
@@ -20,7 +19,7 @@ from partitions.copy.batches import chunk_of
 from partitions.copy.copier import CopyProgress
 from partitions.copy.model import BackupDamaged, CopyRefused, Quota
 from partitions.errors import KafkaError
-from partitions.records import Codec, Record, build_batch, iter_records, split_batches
+from partitions.records import Codec, Record, build_batch, iter_records, split_batches, whole
 from tests.partitions.copy.kit import secret
 
 POINT = {

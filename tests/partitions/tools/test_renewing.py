@@ -5,7 +5,7 @@ from __future__ import annotations
 from types import SimpleNamespace
 
 import pytest
-from confluent_kafka import KafkaError, Message, TopicPartition
+from confluent_kafka import KafkaError, Message
 
 from partitions.tools.librdkafka.renewing import _RenewingConsumer
 from partitions.tools.target import Target
@@ -25,8 +25,10 @@ def test_positions(events, positions):
         error = KafkaError(code) if code else None
         return Message(topic=topic, partition=partition, offset=offset, error=error)
 
-    first = SimpleNamespace(assign=list, consume=lambda *_: [message(*each) for each in events])
+    first = SimpleNamespace(
+        subscribe=lambda *_, **__: None, consume=lambda *_: [message(*each) for each in events]
+    )
     consumer = _RenewingConsumer(first, Target((), 1), {})
-    consumer.assign([TopicPartition(*each, 0) for each in positions])
+    consumer.subscribe([*{topic for topic, _ in positions}], print, print)
     consumer.consume(10, 0)
     assert consumer._positions == positions

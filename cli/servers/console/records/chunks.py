@@ -12,19 +12,12 @@ from typing import Final, NamedTuple
 
 from cli.records.filters import Selector
 from partitions import wire
+from partitions.client.ranges import ANY_TIME, TimeRange
+from partitions.client.records import batches_in
 from partitions.errors import KafkaError
-from partitions.records import (
-    HEADER_BYTES,
-    BatchHeader,
-    Record,
-    crc_matches,
-    decompress,
-    iter_records,
-    parse_end_txn_marker,
-    with_visibility,
-)
-from partitions.records.header import LENGTH_PREFIX_BYTES
+from partitions.records import BatchHeader, Record, parse_end_txn_marker
 from partitions.records.record import invalid
+from partitions.records.unpacking import unpacked
 
 VALUE_BYTES: Final = 64 * 1024
 KEY_BYTES: Final = 4 * 1024
@@ -78,13 +71,12 @@ class SearchCriteria(NamedTuple):
     whole: bool = False
     """If true, keys, values and headers are not truncated."""
     backward: bool = False
-    until_ms: int | None = None
-    """If set, only records with an earlier timestamp match."""
+    times: TimeRange = ANY_TIME
 
     @property
     def is_filtered(self) -> bool:
         """Return whether a search may have to read many records for each one that it finds."""
-        return not self.filter.is_empty or self.until_ms is not None
+        return not self.filter.is_empty or self.times.until_ms is not None
 
 
 class ScannedBatch(NamedTuple):
@@ -117,17 +109,11 @@ def batches_of(part: wire.fetch.PartitionData, *, decided: bool) -> list[Scanned
 
     `decided` means that the fetch used read_committed, so that no batch is in an open transaction.
     """
-    data, end = memoryview(part.records or b""), 0
-    while end + LENGTH_PREFIX_BYTES <= len(data):  # Apache Kafka may cut the last batch
-        length = int.from_bytes(data[end + 8 : end + LENGTH_PREFIX_BYTES])
-        if end + LENGTH_PREFIX_BYTES + length > len(data):
-            break
-        end += LENGTH_PREFIX_BYTES + length
-    if data and not end:
+    batches = batches_in(part)
+    if part.records and not batches:
         raise invalid("the broker has sent only a part of a batch")
-    aborted = [(each.first_offset, each.producer_id) for each in part.aborted_transactions or ()]
     found = []
-    for header, batch, is_shown in with_visibility(data[:end], aborted):
+    for header, batch, is_shown in batches:
         state = None if is_shown else ABORTED
         if header.control:
             marker = parse_end_txn_marker(batch)
@@ -162,16 +148,17 @@ def read(
             return ScannedChunk(found, edge, timestamp_ms, problem)
         check()
         try:
-            size, records = _wanted_in(batch, offsets, wanted, check)
+            sizes: list[int] = []
+            records = _wanted_in(batch, offsets, wanted, check, sizes.append)
             cut = (_found(partition, record, batch, wanted.whole) for record in records)
             remaining = limit - len(found)
             # A batch can only be parsed forward, so a backward search keeps its last matches.
             found += (
                 reversed(deque(cut, remaining)) if wanted.backward else list(islice(cut, remaining))
             )
-            decoded += size
+            decoded += sum(sizes)
         except KafkaError as error:
-            problem = f"the batch at offset {header.base_offset} cannot be read: {error.message}"
+            problem = error.message
             decoded += DECODED_BYTES
         if len(found) == limit:
             return ScannedChunk(found, found[-1].offset + (not wanted.backward), None, problem)
@@ -182,29 +169,24 @@ def read(
 
 
 def _wanted_in(
-    batch: ScannedBatch, offsets: range, wanted: SearchCriteria, check: Callable[[], object]
-) -> tuple[int, Iterator[Record]]:
-    """Return the decompressed size of a batch, and an iterator over its matching records."""
+    batch: ScannedBatch,
+    offsets: range,
+    wanted: SearchCriteria,
+    check: Callable[[], object],
+    on_bytes: Callable[[int], object],
+) -> Iterator[Record]:
+    """Yield the matching records of a batch, and tell `on_bytes` how much is decoded for that."""
     if batch.state and not wanted.hidden:
-        return 0, iter(())
-    if not crc_matches(batch.data, batch.header):
-        raise invalid("the batch's checksum is wrong")
-    body = bytes(decompress(batch.header.codec, batch.data[HEADER_BYTES:]))
-
-    def records() -> Iterator[Record]:
-        if not wanted.filter.may_be_in(body):
-            return
-        for count, record in enumerate(iter_records(batch.data, errors="surrogateescape"), 1):
-            if record.offset >= offsets.stop:
-                return
+        return
+    for step in unpacked("", 0, [(batch.header, batch.data, True)]):
+        on_bytes(step.size)
+        check()
+        records = step.within(offsets, wanted.times.timestamps)
+        for count, row in enumerate(wanted.filter.candidates(records), 1):
             if count % _CHECK_EVERY == 0:
                 check()
-            if wanted.until_ms is not None and record.timestamp >= wanted.until_ms:
-                continue
-            if record.offset >= offsets.start and wanted.filter.wants(record):
+            if wanted.filter.wants(record := records.record(row)):
                 yield record
-
-    return len(body), records()
 
 
 def _found(partition: int, record: Record, batch: ScannedBatch, whole: bool) -> FoundRecord:

@@ -16,6 +16,7 @@ from cli.servers.console.records.chunks import FoundRecord, SearchCriteria
 from cli.servers.console.records.scan import RecordScan, ScanSpan
 from cli.servers.console.routes import ViewRefused
 from partitions.records import Record
+from partitions.records.unpacking import PartitionRecords
 
 SEARCH_S: Final = 5.0
 MakeScan = Callable[[Mapping[int, ScanSpan], SearchCriteria], RecordScan]
@@ -27,9 +28,9 @@ class WithKey(NamedTuple):
     key: bytes
     is_empty: bool = False
 
-    def may_be_in(self, records: bytes) -> bool:
-        """Return False if a decompressed batch lacks the key's bytes, and so need not be parsed."""
-        return self.key in records
+    def candidates(self, records: PartitionRecords) -> list[int]:
+        """Return the indexes of the records with the wanted key."""
+        return [row for row, key in enumerate(records.keys) if key == self.key]
 
     def wants(self, record: Record) -> bool:
         """Return whether the record has the wanted key."""

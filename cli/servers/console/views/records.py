@@ -27,6 +27,7 @@ from cli.servers.web.logins import WebUser
 from partitions import wire
 from partitions.client import Client, ClientError, TopicPartition, records
 from partitions.client.offsets import EARLIEST, LATEST, MAX_TIMESTAMP, Offset, list_offsets
+from partitions.client.ranges import TimeRange
 from partitions.errors import ErrorCode
 from partitions.records import Codec
 from partitions.tools.admin.connecting import told
@@ -84,7 +85,10 @@ class RecordSearch:
             wanted,
             visit.flag("aborted"),
             backward=self.start == "newest",
-            until_ms=forms.moment(visit, until) if until else None,
+            times=TimeRange(
+                forms.moment(visit, visit.text("at").strip()) if self.start == "time" else None,
+                forms.moment(visit, until) if until else None,
+            ),
         )
         self.failures: dict[int, ClientError] = {}
         self.firsts: dict[int, int] = {}
@@ -167,8 +171,8 @@ class RecordSearch:
         at = self.visit.text("at").strip()
         if self.start == "live":
             return {number: self._end(number) for number in numbers}
-        if self.start == "time":
-            found = _offsets(await self._at(numbers, forms.moment(self.visit, at)))
+        if (since_ms := self.wanted.times.since_ms) is not None:
+            found = _offsets(await self._at(numbers, since_ms))
             return {number: offset for number, offset in found.items() if offset >= 0}
         low = forms.whole(at, "The offset", 0, forms.OFFSET_MAX) if self.start == "offset" else 0
         return {number: max(low, self.firsts[number]) for number in numbers}
@@ -182,9 +186,9 @@ class RecordSearch:
         """
         if not (lateness := self.visit.text("lateness").strip()):
             return {number: self._end(number) for number in numbers}
-        if self.wanted.until_ms is None:
+        stop_ms = self.wanted.times._replace(lateness_ms=forms.duration(lateness)).stop_ms
+        if stop_ms is None:
             raise ViewRefused("To allow for late records, give an end time.", 400)
-        stop_ms = min(self.wanted.until_ms + forms.duration(lateness), 2**63 - 1)
         found = _offsets(await self._at(numbers, stop_ms))
         return {n: self._end(n) if at < 0 else min(at, self._end(n)) for n, at in found.items()}
 
@@ -209,6 +213,7 @@ class RecordSearch:
         position fetch only once.
         """
         asked = [self.visit.text(name) for name in (*FILTERS, "regex", "aborted", "until", "zone")]
+        asked.append(self.visit.text("at"))
         key = ("step", self.topic, self.start, self.limit, *asked, *self._fields, *spans.items())
         return await self.visit.shared(key, partial(self._step, spans))
 

@@ -11,9 +11,9 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from partitions.client import Client, ClientError, TopicPartition
-from partitions.client.records import fetch
+from partitions.client.records import batches_in, fetch
 from partitions.errors import ErrorCode, KafkaError
-from partitions.records import Record, iter_records, with_visibility
+from partitions.records import Record, iter_records
 from partitions.tools.admin.connecting import told
 from partitions.tools.admin.queues import dead_letters
 from partitions.tools.admin.queues.lookup import (
@@ -59,10 +59,9 @@ async def read_page(
     """Fetch once from offset `first`, and decode the records. Transaction markers are left out, and
     with `committed` so are aborted records."""
     part = await fetch(client, topic_partition, first, committed=committed)
-    aborted = [(each.first_offset, each.producer_id) for each in part.aborted_transactions or ()]
     found: dict[int, Record | None] = {}
     end = first
-    for header, batch, is_shown in with_visibility(part.records or b"", aborted):
+    for header, batch, is_shown in batches_in(part):
         end = header.next_offset
         try:
             if is_shown:

@@ -22,9 +22,9 @@ from partitions.client.errors import unless_lacking
 from partitions.client.groups import progress
 from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.offsets import EARLIEST, LATEST
-from partitions.client.records import fetch_all
+from partitions.client.records import batches_in, fetch_all
 from partitions.errors import KafkaError
-from partitions.records import BatchHeader, iter_records, with_visibility
+from partitions.records import BatchHeader, iter_records
 from partitions.tools.admin.queues.lookup import ShareQueue
 from partitions.tools.admin.topic_partitions import PartitionSelection, existing, positions
 
@@ -193,8 +193,7 @@ class RecordCounter:
 def _counted(part: wire.fetch.PartitionData, offsets: range) -> tuple[int, range]:
     """Count the fetched records that have these offsets. Also return the offsets after them."""
     count, at, end = 0, offsets.start, offsets.stop
-    aborted = [(e.first_offset, e.producer_id) for e in part.aborted_transactions or ()]
-    for header, batch, shown in with_visibility(part.records or b"", aborted):
+    for header, batch, shown in batches_in(part):
         if header.base_offset >= end:
             return count, range(0)
         if shown:

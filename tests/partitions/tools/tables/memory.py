@@ -58,7 +58,7 @@ class Topics:
             own.ranges = own._without_late = {0: whole[0][: own._options.end_offset]}
         return b"the topic's id"
 
-    def _fetch(self, target, topic, ranges, on_poll, unused):
+    def _fetch(self, target, topic, ranges, on_poll, needed):
         keys, values = self._records[topic]
         for start in ranges[0][:: self.batch]:
             offsets = np.arange(start, min(start + self.batch, ranges[0].stop))
