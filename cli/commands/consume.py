@@ -14,10 +14,11 @@ from cli.input.completion import complete_groups, complete_topics
 from cli.input.names import name_argument
 from cli.input.param_type import ParamType
 from cli.input.values import Amount, MomentType, as_given
+from cli.records.encodings import ENCODINGS
 from cli.records.partition_reader import consume_partitions
 from cli.records.printing import RecordOutput
 from cli.records.ranges import LAST_MAX, RESET_SETTINGS, RecordSelection
-from cli.records.rendering import DEFAULT_FORMAT, ENCODINGS, FORMAT_HELP, formatter, json_lines
+from cli.records.rendering import DEFAULT_FORMAT, FORMAT_HELP, formatter, json_lines
 from cli.shared_options import (
     Command,
     Target,
@@ -232,10 +233,10 @@ def consume(
     --timeout limits the wait for the partitions' end offsets. With --until-end, --until or --last,
     and without --group, it also limits the wait for records. Otherwise only --timeout-ms limits
     that wait. If an open transaction holds back records that these options select, the command
-    waits for --timeout, or 30 s without it. No timeout ends while records are arriving.
+    waits for --timeout, or 30 s without it.
 
     If retention or a trim overtakes the read of a partition, the command fails. With --group it
-    warns and goes on, and exits with 7 if the read has an end.
+    warns and goes on, and then exits with 7 if it ends by itself.
     """
     encodings = (key_encoding, value_encoding)
     decoding = decoding_if(decode, target)

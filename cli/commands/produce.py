@@ -17,6 +17,7 @@ from cli.input.completion import complete_topics
 from cli.input.names import name_argument
 from cli.input.paths import InputFile
 from cli.input.values import Amount, Seconds, Separator
+from cli.records.encodings import ENCODINGS
 from cli.records.missing_keys import MissingKeys
 from cli.records.parsing import (
     Headers,
@@ -27,7 +28,6 @@ from cli.records.parsing import (
     text_records,
 )
 from cli.records.placement import placed
-from cli.records.rendering import ENCODINGS
 from cli.shared_options import (
     Command,
     Header,

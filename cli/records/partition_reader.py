@@ -22,6 +22,7 @@ from cli.terminal.output import note
 from cli.terminal.progress import ReachabilityReporter
 from metadata.input.text import hint
 from partitions.client import TopicPartition
+from partitions.client.offsets import EARLIEST, LATEST
 from partitions.client.ranges import ENDLESS
 from partitions.client.reader import LostOffsets
 from partitions.records.unpacking import NeededFields, PartitionRecords
@@ -35,6 +36,7 @@ from partitions.tools.target import Target
 
 SORTED_MAX = 1000
 """`--last` prints up to this many records in the order of their timestamps."""
+_SYMBOLIC = {"earliest": EARLIEST, "latest": LATEST}
 _TIMES = NeededFields(timestamps=True, keys=False, headers=False)
 
 
@@ -76,17 +78,21 @@ class SelectionReader:
         """The ends of the partitions that lack final records, if the selection counts from the end.
         That makes it wrong from its first record on, also if the caller reads only a part."""
         selections = [PartitionSelection(topic, wanted.partitions) for topic in wanted.topics]
-        partitions = complete(existing(reader.client, selections))
+        self._partitions = complete(existing(reader.client, selections))
+        # Without a plan, a partition that has no leader holds up no other.
+        needs_plan = wanted.ends or wanted.counts_from_end or wanted.since_ms is not None
+        planned = self._partitions if needs_plan else []
         committed = reader.settings.fetch.committed
-        self._plan = complete(ranges_of(reader.client, partitions, wanted, committed=committed))
+        self._plan = complete(ranges_of(reader.client, planned, wanted, committed=committed))
 
     def records(self, needed: NeededFields, idle_s: float | None) -> Iterator[PartitionRecords]:
         """Yield the records. Raises Differs at the end if open transactions hold some back."""
-        wanted, plan = self._wanted, self._plan
+        wanted = self._wanted
         if not wanted.ends:
-            endless = {each: range(offsets.start, ENDLESS) for each, offsets in plan.ranges.items()}
-            yield from self._read(endless, needed, idle_s)
-        elif not wanted.counts_from_end:
+            yield from self._read(self._endless_ranges(), needed, idle_s)
+            return
+        plan = self._plan
+        if not wanted.counts_from_end:
             # Read first and wait later, because --count or a closed pipe may end the read early.
             yield from self._read(plan.ranges, needed, idle_s)
             if self._reader.is_idle:
@@ -104,6 +110,12 @@ class SelectionReader:
                 yield from by_time(self._read(ranges, needed.union(_TIMES)))
             else:
                 yield from self._read(ranges, needed, idle_s)
+
+    def _endless_ranges(self) -> Ranges:
+        offset = self._wanted.offset
+        start = _SYMBOLIC[offset] if isinstance(offset, str) else offset
+        planned = {each: offsets.start for each, offsets in self._plan.ranges.items()}
+        return {each: range(planned.get(each, start), ENDLESS) for each in self._partitions}
 
     def _released(self, plan: ReadPlan) -> tuple[Ranges, dict[TopicAndPartition, int]]:
         reader = self._reader

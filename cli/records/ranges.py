@@ -96,7 +96,7 @@ async def ranges_of(
         ranges[partition] = range(start, min(end, stop) if first < end else 0)
         if wanted.offset != "latest" and (rest := range(max(start, end), stop)):
             unstable[partition] = rest
-    if isinstance(wanted.offset, int) and wanted.ends:
+    if isinstance(wanted.offset, int):
         short = [each for each in partitions if wanted.offset > bounds[each].high]
         if short:
             which = f"partition{'s' * (len(short) > 1)} {_named(short, len(wanted.topics) > 1)}"

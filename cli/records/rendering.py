@@ -6,8 +6,6 @@ call.
 
 from __future__ import annotations
 
-import base64
-import binascii
 import json
 import re
 from collections.abc import Callable, Sequence
@@ -15,13 +13,13 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple
 
+from cli.records.encodings import ENCODERS, json_value
 from cli.terminal.output import for_terminal
 from metadata.input.text import LAYOUT, printable, printable_json
 from metadata.input.units import ESCAPE, unescape
 from partitions.records.unpacking import ALL_FIELDS, Headers, NeededFields, PartitionRecords
 from partitions.tools.errors import Invalid
 
-Encoder = Callable[[bytes], bytes]
 Decoded = tuple[object, dict[str, Any]] | None
 """A key or value as JSON's types, with a description of its schema, or None if it has no schema."""
 Decode = Callable[[PartitionRecords, str], list[Decoded]]
@@ -29,8 +27,6 @@ Decode = Callable[[PartitionRecords, str], list[Decoded]]
 _Column = Callable[[PartitionRecords], Sequence[Any]]
 
 DEFAULT_FORMAT = r"%s\n"
-ENCODINGS = ("text", "hex", "base64")
-_ENCODERS: dict[str, Encoder] = {"hex": binascii.hexlify, "base64": base64.b64encode}
 _KNOWN = (
     "%t topic, %p partition, %o offset, %k key, %s value, %h headers, %T timestamp (ms), "
     "%K and %S bytes of key and value"
@@ -119,7 +115,7 @@ def _texts(
 ) -> list[bytes]:
     texts = [each or b"" for each in (records.keys if field == "key" else records.values)]
     if encoding != "text":
-        texts = list(map(_ENCODERS[encoding], texts))
+        texts = list(map(ENCODERS[encoding], texts))
     return texts if decode is None else _with_decoded(texts, decode(records, field))
 
 
@@ -133,11 +129,8 @@ def _escaped(column: _Column, keep: str, records: PartitionRecords) -> list[byte
 
 def _headers(headers: Headers) -> bytes:
     """Format headers as `name=value`, separated by commas."""
-    return b",".join([b"%b=%b" % (_bytes(name), value or b"") for name, value in headers])
-
-
-def _bytes(data: bytes | str) -> bytes:
-    return data.encode(errors="surrogateescape") if isinstance(data, str) else data
+    pairs = [(name.encode("utf-8", "surrogateescape"), value or b"") for name, value in headers]
+    return b",".join([b"%b=%b" % pair for pair in pairs])
 
 
 def json_lines(
@@ -191,17 +184,3 @@ def _json_headers(headers: Headers) -> bytes:
 def json_text(value: object) -> bytes:
     """Serialize JSON's types as the commands print them."""
     return _dumps(value).encode(errors="backslashreplace")
-
-
-def json_value(data: bytes | str | None, encoding: str = "text") -> str | dict[str, str] | None:
-    """Represent bytes in JSON: as a string if `encoding` is `text` and they are UTF-8, and
-    otherwise as {"hex": ...} or {"base64": ...}."""
-    if data is None:
-        return None
-    raw = _bytes(data)
-    if encoding == "text":
-        try:
-            return raw.decode()
-        except UnicodeDecodeError:
-            encoding = "base64"
-    return {encoding: _ENCODERS[encoding](raw).decode()}

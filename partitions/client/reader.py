@@ -86,11 +86,12 @@ class RequestOutcome:
     """What one of a reader's requests has brought."""
 
     broker: Address | None
-    """The broker that was fetched from, or None for a lookup of leaders."""
+    """The broker that was fetched from, or None for a lookup."""
     errors: dict[TopicPartition, ClientError] = field(default_factory=dict)
     parts: dict[TopicPartition, wire.fetch.PartitionData] = field(default_factory=dict)
     logs: dict[TopicPartition, range] = field(default_factory=dict)
     """The offsets of the logs that lack the position."""
+    starts: dict[TopicPartition, int] = field(default_factory=dict)
     seconds: float = 0.0
 
 
@@ -110,18 +111,22 @@ class _Cursor:
 
 
 class RangeReader:
-    """Reads each partition from the start of its range up to the stop."""
+    """Reads each partition from the start of its range up to the stop.
+
+    A start may be EARLIEST or LATEST, which is looked up as soon as the partition has a leader.
+    """
 
     def __init__(
         self, client: Client, ranges: Mapping[TopicPartition, range], options: FetchOptions
     ) -> None:
         self._client, self._options = client, options
         self._once = client.retrying_briefly(0)
+        self._once.timeout_s /= 2  # If a leader hangs, time is left to ask its successor.
         self._cursors = {each: _Cursor(offsets) for each, offsets in ranges.items() if offsets}
         """Partitions that were served last are last, so that a busy one starves no other."""
         self._topic_ids: dict[str, bytes] = {}
         self._due_s: dict[Address | None, float] = {}
-        """When each broker may be asked again, or None for leaders. It is infinite meanwhile."""
+        """When each broker may be asked again, with None for lookups. Never, during a request."""
         self._bytes: dict[Address, int] = {}
         self.errors: dict[TopicPartition, ClientError] = {}
         """The last error of each partition that is being retried."""
@@ -149,7 +154,8 @@ class RangeReader:
                 continue
             self._due_s[broker] = float("inf")
             if broker is None:
-                due.append(self._look_up(partitions))
+                starts = {each: self._cursors[each].offsets.start for each in partitions}
+                due.append(self._look_up(starts))
                 continue
             if not self._options.wait_ms:
                 del partitions[PARTITIONS_MAX:]
@@ -159,6 +165,8 @@ class RangeReader:
     def take(self, outcome: RequestOutcome) -> list[FetchedOffsets | LostOffsets]:
         """Move the positions, and return what they have passed. Raises UnreadablePartition."""
         found: list[FetchedOffsets | LostOffsets] = []
+        for partition, start in outcome.starts.items():
+            self._move(partition, self._cursors[partition], start)
         for partition in [*outcome.errors, *outcome.logs, *outcome.parts]:
             if (cursor := self._cursors.get(partition)) is None:
                 continue
@@ -190,7 +198,7 @@ class RangeReader:
         routes = self._client.routes
         leader = routes.known.get(LeaderDestination(*partition))
         topic_id = routes.topic_ids.get(partition.topic)
-        if leader is None or topic_id is None:
+        if leader is None or topic_id is None or cursor.offsets.start < 0:
             return None
         if self._topic_ids.setdefault(partition.topic, topic_id) != topic_id:
             reason = "the topic was deleted and created again while it was read"
@@ -214,16 +222,27 @@ class RangeReader:
             partition_max_bytes=self._options.partition_bytes,
         )
 
-    async def _look_up(self, partitions: list[TopicPartition]) -> RequestOutcome:
-        client = self._once
-        client.routes.rotate()  # The last broker that was asked may be cut off.
-        try:
-            metadata = await client.metadata({each.topic for each in partitions})
-        except ClientError as error:
-            return RequestOutcome(None, dict.fromkeys(partitions, error))
-        leaders = {each: LeaderDestination(*each) for each in partitions}
-        unknown = {each: to for each, to in leaders.items() if to not in client.routes.known}
-        return RequestOutcome(None, {x: why_no_leader(metadata, to) for x, to in unknown.items()})
+    async def _look_up(self, starts: dict[TopicPartition, int]) -> RequestOutcome:
+        """Find the leaders that are unknown, and the starts that are EARLIEST or LATEST."""
+        client, outcome = self._once, RequestOutcome(None)
+        leaders = {each: LeaderDestination(*each) for each in starts}
+        if any(to not in client.routes.known for to in leaders.values()):
+            client.routes.rotate()  # The last broker that was asked may be cut off.
+            try:
+                metadata = await client.metadata({each.topic for each in starts})
+            except ClientError as error:
+                return RequestOutcome(None, dict.fromkeys(starts, error))
+            for partition, to in leaders.items():
+                if to not in client.routes.known:
+                    outcome.errors[partition] = why_no_leader(metadata, to)
+        times = {x: start for x, start in starts.items() if start < 0 and x not in outcome.errors}
+        listed = await list_offsets(client, times, committed=self._options.committed)
+        for partition, found in listed.items():
+            if isinstance(found, ClientError):
+                outcome.errors[partition] = found
+            else:
+                outcome.starts[partition] = found.offset
+        return outcome
 
     async def _fetch(
         self, broker: Address, asked: dict[TopicPartition, wire.fetch.FetchPartition]

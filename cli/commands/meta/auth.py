@@ -13,7 +13,7 @@ from cli.commands.meta.connecting import ask
 from cli.commands.meta.keys import encoded
 from cli.input.passwords import read_password
 from cli.input.paths import InputFile, UserPath
-from cli.records.rendering import json_value
+from cli.records.encodings import json_value
 from cli.shared_options import StoreTarget, dry_run_option, members_options, output_option
 from cli.terminal.output import emit_record, emit_rows
 from metadata.input.text import printable

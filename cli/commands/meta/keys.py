@@ -12,7 +12,7 @@ import click
 from cli.commands.meta.connecting import ask
 from cli.commands.meta.lease import LEASE
 from cli.input.values import Seconds
-from cli.records.rendering import json_value
+from cli.records.encodings import json_value
 from cli.shared_options import StoreTarget, dry_run_option, members_options, output_option
 from cli.terminal.output import emit_bytes, emit_json, emit_record, emit_rows
 from metadata.input.text import printable

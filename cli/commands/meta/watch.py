@@ -12,7 +12,7 @@ import click
 
 from cli.commands.meta.connecting import use
 from cli.commands.meta.keys import document, encoded
-from cli.records.rendering import json_value
+from cli.records.encodings import json_value
 from cli.shared_options import StoreTarget, members_options, output_option
 from cli.terminal.output import echo, emit_json
 from metadata.input.text import printable

@@ -114,8 +114,9 @@ class RecordReader:
         send()
         while not reader.is_done:
             try:
-                found = reader.take(outcomes.get(timeout=STEP_S).result())
-                has_outcome = True
+                outcome = outcomes.get(timeout=STEP_S).result()
+                has_outcome |= bool(outcome.parts or outcome.errors)
+                found = reader.take(outcome)
             except Empty:
                 found = []
             send()

@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 from partitions.client import TopicPartition
+from partitions.client.offsets import EARLIEST, LATEST
+from partitions.client.ranges import ENDLESS
 from partitions.client.reader import (
     FetchOptions,
     LostOffsets,
@@ -94,3 +96,11 @@ def test_a_broker_has_one_request_at_a_time_and_pauses_after_nothing(kafka):
     assert not reader.requests()
     assert not reader.take(run(request))
     assert not reader.requests()
+
+
+@pytest.mark.parametrize(("start", "first"), [(EARLIEST, range(3, 5)), (LATEST, range(10, 12))])
+def test_a_symbolic_start_is_looked_up(kafka, start, first):
+    reader, kafka.first = reader_of(kafka, range(start, ENDLESS)), 3
+    assert not reader.take(run(*reader.requests()))
+    kafka.end = 20
+    assert step(kafka, reader) == first

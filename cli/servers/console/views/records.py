@@ -13,8 +13,8 @@ import trio
 from starlette.responses import Response, StreamingResponse
 from starlette.types import Send
 
+from cli.records.encodings import json_value
 from cli.records.filters import InvalidPattern, RecordFilter
-from cli.records.rendering import json_value
 from cli.servers.console.records import cursors, decoding, schemas
 from cli.servers.console.records.chunks import FoundRecord, RecordField, SearchCriteria
 from cli.servers.console.records.cursors import Cursor

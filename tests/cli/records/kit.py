@@ -1,0 +1,13 @@
+"""Records as printers take them."""
+
+from __future__ import annotations
+
+from partitions.records import Record
+from partitions.records.unpacking import PartitionRecords
+
+
+def single(key, value, headers=(), offset=44, timestamp=555):
+    """One record of partition 3 of the topic t."""
+    records = PartitionRecords("t", 3)
+    records.append(Record(offset, timestamp, key, value, tuple(headers)))
+    return records
