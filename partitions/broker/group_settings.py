@@ -100,6 +100,7 @@ def _share_rules(keeps_unfinished: bool, value: Value) -> GroupRules:
         read_committed=value("share.isolation.level") == "read_committed",
         dead_letter_topic=dead_letters,
         copies_records=value("errors.deadletterqueue.copy.record.enable"),
+        dead_letter_owner=value("errors.deadletterqueue.owner"),
     )
 
 

@@ -7,6 +7,7 @@ from enum import Enum
 from functools import partial
 from typing import NamedTuple
 
+from metadata.cluster.decisions.dead_letters import owner_after
 from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.decisions.delays import (
     bound_id,
@@ -34,6 +35,7 @@ from metadata.settings.definition import VALUE_CHARACTERS_MAX, ConfigDef, Config
 from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from metadata.settings.effective import BrokerLayers
 from metadata.settings.errors import InvalidConfig
+from metadata.settings.groups.dead_letter_owner import OWNER
 from metadata.settings.retention import RETENTION_SETTINGS, deletes_more
 from metadata.settings.table import broker_definition, group_definition, topic_definition
 
@@ -69,12 +71,14 @@ def alter_configs(
     replace: bool = False,
     validate_only: bool = False,
     broker: BrokerLayers = NO_LAYERS,
+    client: str = "",
 ) -> Decision[ConfigResource]:
     """Change settings of a topic, a group or brokers. With `replace`, delete its other settings.
 
-    `broker` has the controller's own settings, which limit those of groups. Records are only
-    written for values that change. Raises UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION,
-    INVALID_REQUEST or INVALID_CONFIG; then nothing of the request takes effect.
+    `broker` has the controller's own settings, which limit those of groups. `client` is for
+    `owner_after`. Records are only written for values that change. Raises
+    UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, INVALID_REQUEST, INVALID_CONFIG or
+    POLICY_VIOLATION; then nothing of the request takes effect.
     """
     _check_resource(image, resource)
     if len(changes) > CONFIGS_PER_REQUEST_MAX:
@@ -92,6 +96,10 @@ def alter_configs(
     wanted.pop(DELAY_TARGET_ID, None)
     if (target := wanted.get(DELAY_TARGET)) and not is_copy(image, present, wanted):
         wanted[DELAY_TARGET_ID] = bound_id(image, target)
+    if resource.type is ConfigResourceType.GROUP:
+        owner = owner_after(image, present, {**present, **wanted}, client)
+        how = ConfigOperation.DELETE if owner is None else ConfigOperation.SET
+        wanted[OWNER] = _checked(resource, ConfigChange(how, OWNER, owner), present)
     changed = {key: value for key, value in sorted(wanted.items()) if present.get(key) != value}
     require_readable(image, changed, partial(_definition, resource))
     after = {key: value for key, value in {**present, **changed}.items() if value is not None}

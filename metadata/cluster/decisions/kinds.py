@@ -10,6 +10,7 @@ from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.settings import TOPIC_CONFIGS, BrokerLayers, topic_entries
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.effective import broker_value
+from metadata.settings.groups.dead_letter_owner import OWNER
 from metadata.settings.kinds import KINDS, STATES, TopicKind, kind_of
 from metadata.settings.tiering import ENABLE
 
@@ -17,9 +18,9 @@ _POLICY = "cleanup.policy"
 
 
 def survives_replacement(setting: str) -> bool:
-    """Return whether a request that replaces all of a topic's settings leaves this setting as it
-    is."""
-    if setting in TOPIC_CONFIGS and TOPIC_CONFIGS[setting].read_only:
+    """Return whether a request that replaces all settings of a topic or a group leaves this setting
+    as it is."""
+    if setting == OWNER or (setting in TOPIC_CONFIGS and TOPIC_CONFIGS[setting].read_only):
         return True
     return any(kind.setting == setting and kind.stays_because for kind in KINDS)
 

@@ -23,6 +23,7 @@ from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import (
     ARRIVALS,
     COMPACTION,
+    DEAD_LETTER_OWNERS,
     DEAD_LETTERS,
     DELAY_TOPICS,
     IMPORTS,
@@ -52,6 +53,7 @@ from metadata.settings.definition import ConfigDef
 from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from metadata.settings.effective import BrokerLayers
 from metadata.settings.errors import InvalidConfig
+from metadata.settings.groups.dead_letter_owner import OWNER
 from metadata.settings.internal_topics import INTERNAL_TOPICS
 from metadata.settings.table import topic_definition
 from metadata.settings.topics import IMPORT_SOURCE, RETENTION_BASIS
@@ -448,6 +450,8 @@ def require_readable(
     values = [value for name, value in configs.items() if name.startswith("errors.deadletter")]
     if any(value not in (None, "false") for value in values):
         require_level(image, DEAD_LETTERS, "dead letters of share groups")
+    if configs.get(OWNER) is not None:
+        require_level(image, DEAD_LETTER_OWNERS, "owners of dead letters")
     if any(
         (name, definition(name).parse(value)) != _NO_BACKOFF
         for name, value in configs.items()

@@ -10,6 +10,7 @@ settings also limit their values: `group.consumer.min.session.timeout.ms` and
 - `overrides` derives a group's setting from a broker's.
 - `timeouts` defines the session timeouts and heartbeat intervals that all kinds have.
 - `intervals` defines their assignment intervals.
+- `dead_letter_owner` has the format of `errors.deadletterqueue.owner`.
 """
 
 from __future__ import annotations

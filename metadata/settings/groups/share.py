@@ -27,6 +27,7 @@ from metadata.settings.definition import (
     int32,
     string,
 )
+from metadata.settings.groups.dead_letter_owner import COPIES, OWNER, checked_owner
 from metadata.settings.groups.intervals import intervals, own_interval
 from metadata.settings.groups.overrides import overrides
 from metadata.settings.groups.timeouts import timeouts
@@ -237,11 +238,20 @@ OF_ONE_GROUP: tuple[ConfigDef, ...] = (
         permissions=(SettingPermission(("WRITE", "ALTER_CONFIGS"), PermissionOn.NAMED_TOPIC),),
     ),
     ConfigDef(
-        "errors.deadletterqueue.copy.record.enable",
+        COPIES,
         boolean(default=False),
         "Whether a dead letter has the record's key, value and headers, or only says where the "
         "record is and why it failed.",
         scope=Scope.GROUP,
+    ),
+    ConfigDef(
+        OWNER,
+        string("", Parsed(checked_owner, "User:NAME, with optional Host:ADDRESS and Group:NAME")),
+        "Who has set up the group's dead letters. Records are only copied from topics that [this "
+        "user may read](../operate/acls.md#dead-letters). The controller sets it, and changing it "
+        "needs ALTER on the cluster. Empty: records of all topics are copied.",
+        scope=Scope.GROUP,
+        kafka=False,
     ),
 )
 """Settings of single share groups."""

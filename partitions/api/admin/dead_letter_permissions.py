@@ -1,24 +1,23 @@
 """Decides who may redirect a share group's dead letters, or have its records copied into them.
 
 Either would hand the group's records to the readers of the dead-letter topic. So it takes READ on
-the topics of the group, which only its coordinator knows.
+the topics of the group, which only its coordinator knows. For the topics that the group reads later,
+see `partitions.api.framework.dead_letter_owners`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Final
 
 from metadata.cluster.records import ConfigResource, ConfigResourceType
 from metadata.settings.consistency import DEAD_LETTERS
+from metadata.settings.groups.dead_letter_owner import COPIES
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.authorization import REFUSALS
 from partitions.api.framework.context import RequestContext, guarded
-from partitions.api.framework.delay_permissions import targets_of
+from partitions.api.framework.dead_letter_owners import gains_nothing
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource, topic_resource
-
-COPIES: Final = "errors.deadletterqueue.copy.record.enable"
 
 
 def needs_check(
@@ -33,12 +32,7 @@ def needs_check(
     copies = (given.get(COPIES) or "false").strip().lower()
     if topic == stored.get(DEAD_LETTERS) and copies in ("false", stored.get(COPIES)):
         return False
-    # An account may set up queues without reading them: it gains nothing from their usual topic.
-    usual = services.settings.dead_letters_prefix + group
-    return topic != usual or any(
-        access.is_allowed(context, Operation.READ, topic_resource(name))
-        for name in (usual, *targets_of(services.image(), usual))
-    )
+    return not gains_nothing(services, context, group, topic)
 
 
 def check(

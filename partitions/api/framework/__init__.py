@@ -4,6 +4,7 @@ context              the request's client, and the answers that a handler may re
 services             what all handlers get, and the interfaces of the rest of the broker
 authorization        checks permissions
 setting_permissions  checks those of settings that reach other data
+dead_letter_owners   checks those of the client that has set up a group's dead letters
 gather               combines results that arrive one by one into one response
 coroutines           runs the steps of a request that waits more than once
 response_queue       builds large responses in steps

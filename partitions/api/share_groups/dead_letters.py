@@ -23,6 +23,7 @@ from partitions.api.data.produce import ALL
 from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import RecordChecks
 from partitions.api.framework.controller_calls import ControllerCalls
+from partitions.api.framework.dead_letter_owners import require_owner_may_read
 from partitions.api.framework.leader_calls import (
     APPEND,
     BATCH_BYTES_MAX,
@@ -112,6 +113,9 @@ class DeadLetterAccess:
         return DeadLetterDestination(
             found, source.partition % len(found.partitions), self._demands(topic)
         )
+
+    def authorize(self, owner: str, group_id: str, source: Replica, topic: str) -> None:
+        require_owner_may_read(self._services, owner, group_id, source.topic, topic)
 
     def _demands(self, topic: str) -> Demands:
         """Return the limits that a dead-letter topic sets on the records written to it: the size of

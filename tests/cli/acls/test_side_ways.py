@@ -7,10 +7,15 @@ import pytest
 from metadata.cluster.acls import AclPermission
 from partitions import wire
 from partitions.client import ClientError, CoordinatorDestination
+from partitions.client.groups.share_consumer import ShareConsumer
+from partitions.coordinators.groups.share.share_partition import AcknowledgeType
+from partitions.copy.cluster import describing
 from tests.cli.acls.kit import SimSite, acl
+from tests.partitions.copy.kit import values
 
 NAME = "errors.deadletterqueue.topic.name"
 COPY = "errors.deadletterqueue.copy.record.enable"
+OWNER = "errors.deadletterqueue.owner"
 
 
 @pytest.fixture
@@ -63,3 +68,68 @@ def test_a_reader_of_a_delay_topics_target_cannot_have_records_copied_into_it(si
     site.admin(f"config set --group q {NAME}=dlq.q")
     site.allow("ALTER_CONFIGS group:q", "READ topic:mine")
     assert "needs READ on all topics" in site.user(f"config set --group q {COPY}=true").err
+
+
+def dead_letters_after_rejecting(site, topic, dead_letter_topic):
+    """Let the group `g` reject a new record, whose value is the topic's name."""
+
+    async def work():
+        consumer = ShareConsumer(site.client, "g", f"of-{topic}", topic, lambda error: None)
+        while not (messages := await consumer.fetch(1, 1)):
+            pass
+        assert await consumer.acknowledge(messages[0], AcknowledgeType.REJECT) is None
+        await consumer.close()
+
+    site.admin(f"topic create {topic} -p 1")
+    site.write(topic, topic.encode())
+    site.run(work())
+    return dead_letters(site, dead_letter_topic)
+
+
+def dead_letters(site, topic):
+    site.sleep(10)
+    return site.run(values(site.client, topic))
+
+
+def set_up_as_user(site, topic):
+    site.admin(f"topic create {topic} -p 1 -c errors.deadletterqueue.group.enable=true")
+    site.allow("WRITE topic:dlq.*", "ALL group:g")
+    assert site.user(f"config set --group g {NAME}={topic} {COPY}=true").code == 0
+
+
+@pytest.mark.parametrize(
+    "cure",
+    [
+        "acl create alice --operation read --topic cards",
+        f"config unset --group g {OWNER}",
+    ],
+)
+def test_dead_letters_of_a_later_topic_wait_while_their_owner_may_not_read_it(site, cure):
+    site.allow("READ topic:dlq.mine", "READ topic:mine")
+    set_up_as_user(site, "dlq.mine")
+    assert dead_letters_after_rejecting(site, "mine", "dlq.mine") == [b"mine"]
+    assert dead_letters_after_rejecting(site, "cards", "dlq.mine") == [b"mine"]
+    health = site.command("cluster health -o json").out
+    assert "User:alice has set them up, and may not read the topic cards" in health
+    assert "needs ALTER on the cluster" in site.user(f"config unset --group g {OWNER}").err
+    site.admin(cure)
+    assert dead_letters(site, "dlq.mine") == [b"mine", b"cards"]
+
+
+def test_an_owner_needs_no_read_until_it_can_read_the_usual_topic(site):
+    set_up_as_user(site, "dlq.g")
+    assert dead_letters_after_rejecting(site, "first", "dlq.g") == [b"first"]
+    site.allow("READ topic:dlq.g")
+    assert dead_letters_after_rejecting(site, "second", "dlq.g") == [b"first"]
+
+
+def test_an_administrator_owns_nothing_and_copies_the_owner_of_others(site):
+    set_up_as_user(site, "dlq.g")
+    saved = site.run(describing.group_settings(site.client))["g"]
+    assert saved[OWNER].startswith("User:alice Host:")
+    site.allow("ALTER cluster", "ALL group:*")
+    given = " ".join(f"'{name}={value}'" for name, value in saved.items())
+    assert site.user(f"config set --group copy {given}").code == 0
+    assert site.user(f"config set --group own {NAME}=dlq.g").code == 0
+    found = site.run(describing.group_settings(site.client))
+    assert (found["copy"], found["own"]) == (saved, {NAME: "dlq.g"})

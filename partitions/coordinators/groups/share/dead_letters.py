@@ -67,6 +67,9 @@ class DeadLetterTopics(Protocol):
         """Choose the partition of `topic` that gets the dead letters of `source`. If they cannot be
         written, raise KafkaError with a reason that tells an operator what to do."""
 
+    def authorize(self, owner: str, group_id: str, source: Replica, topic: str) -> None:
+        """Raise KafkaError like `find`, unless `owner` may have records copied to `topic`."""
+
     def write(self, destination: DeadLetterDestination, batch: bytes, done: OnWritten) -> None:
         """Append a batch, and call `done` once within a bounded time: with None when the batch is
         durable, or with the error. The call may be immediate."""
@@ -172,6 +175,8 @@ class DeadLetterWriter:
         if not rules.dead_letter_topic:
             led.archive(failed, failed[-1].last + 1)
             return
+        if rules.copies_records and (owner := rules.dead_letter_owner):
+            self._topics.authorize(owner, led.key.group_id, led.replica, rules.dead_letter_topic)
         destination = self._topics.find(rules.dead_letter_topic, led.replica)
         with led.replica.nowait():
             dead_letters = build_dead_letters(

@@ -101,6 +101,8 @@ class GroupRules(NamedTuple):
     copies_records: bool = False
     """errors.deadletterqueue.copy.record.enable: dead letters include the failed record's key,
     value and headers."""
+    dead_letter_owner: str = ""
+    """errors.deadletterqueue.owner: records are only copied if this client may read them."""
 
 
 class Delivery(NamedTuple):
