@@ -413,13 +413,12 @@ class BrokerServices:
         self.share_leader = _share_leader(
             reactor, rpc, catch_up, partitions, coordinators, self._share_rules, self.dead_letters
         )
+        share_group_topics = ShareGroupTopics(rpc, partitions, coordinators.groups, image)
         self.queue_retention = QueueRetention(
             reactor=reactor,
-            rpc=rpc,
             live=live,
             image=image,
-            leaders=partitions,
-            groups=coordinators.groups,
+            group_topics=share_group_topics,
             states=self.share_leader.states,
         )
         responses = ByteBudget(min(RESPONSE_BUDGET_BYTES, budget_bytes))
@@ -480,7 +479,7 @@ class BrokerServices:
             new_delay_topics=NewDelayTopics(
                 services=BaseServices(**base), leadership=leadership, rpc=rpc
             ),
-            share_group_topics=ShareGroupTopics(rpc, partitions, coordinators.groups, image),
+            share_group_topics=share_group_topics,
             log_directory=os.path.abspath(live.text("log.dirs")),
             store_view=store_view,
             client_traffic=ClientTraffic(reactor.now_us),

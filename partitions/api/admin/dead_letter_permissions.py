@@ -1,13 +1,13 @@
 """Decides who may redirect a share group's dead letters, or have its records copied into them.
 
 Either would hand the group's records to the readers of the dead-letter topic. So it takes READ on
-the topics of the group, which only its coordinator knows. For the topics that the group reads later,
+the topics of the group, which only its coordinator knows. For the topics that it reads later,
 see `partitions.api.framework.dead_letter_owners`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 
 from metadata.cluster.records import ConfigResource, ConfigResourceType
 from metadata.settings.consistency import DEAD_LETTERS
@@ -16,7 +16,8 @@ from partitions.api.admin.services import AdminServices
 from partitions.api.framework.authorization import REFUSALS
 from partitions.api.framework.context import RequestContext, guarded
 from partitions.api.framework.dead_letter_owners import gains_nothing
-from partitions.errors import ErrorCode, KafkaError
+from partitions.coordinators.groups.share_topics import TopicsOfGroup
+from partitions.errors import KafkaError
 from partitions.security import Operation, group_resource, topic_resource
 
 
@@ -47,12 +48,14 @@ def check(
     that has no topic yet may only be set up by somebody who could join it.
     """
 
-    def answered(error: ErrorCode, names: Sequence[str]) -> None:
-        if error is not ErrorCode.NONE:
+    def answered(found: TopicsOfGroup) -> None:
+        if not found.is_known:
             text = "the group's coordinator does not say which topics it reads: try again, or ask "
-            done(KafkaError(error, text + "a super user"))
+            done(KafkaError(found.error, text + "a super user"))
             return
-        topics = [*names, *([group] if services.image().topic(group) else [])]
+        image = services.image()
+        topics = [image.topics[each].name for each in found.ids if each in image.topics]
+        topics += [*found.subscribed, *([group] if image.topic(group) else [])]
         for each in [topic_resource(name) for name in topics] or [group_resource(group)]:
             if not services.access.may_access(context, Operation.READ, each):
                 what = "all topics that the group reads" if topics else "the group"

@@ -6,46 +6,35 @@ Settings also outlive their group, so its deletion leaves a marker (`mark_delete
 
 A broker asks only when the default `retention.ms` would delete something. Without an answer,
 nothing is deleted by age until the next check.
-
-    queue_topics  [group]  ->  [error, [topic id, ...]]
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final, NamedTuple
+from functools import partial
+from typing import Final, NamedTuple
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.records import ConfigResource, ConfigResourceType
-from metadata.rpc import OnAnswer, Rpc, RpcAnswer
-from partitions.coordinators.groups.coordinators import GroupCoordinators
-from partitions.coordinators.groups.kinds import ShareGroupKind
-from partitions.coordinators.groups.share.group import TOPICS_MAX
 from partitions.coordinators.groups.share.state_coordinators import ShareStates
 from partitions.coordinators.groups.share.state_records import NO_OFFSET, ShareKey, ShareSnapshot
-from partitions.coordinators.runtime.coordinator_calls import CoordinatorCalls
-from partitions.coordinators.runtime.coordinators import ID_BYTES_MAX, Leaders
+from partitions.coordinators.groups.share_topics import ShareGroupTopics, TopicsOfGroup
 from partitions.errors import ErrorCode, KafkaError
-from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE
+from partitions.internal_topics import SHARE_GROUP_STATE
 from partitions.replicas.interface import Replica
-from raftlog.cbor_schema import Id, Items, OneOf, Text, tuple_of
 from raftlog.logs import get_logger
-from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 from raftlog.tasks import Call, Task, sleep
 from raftlog.time_slices import slices
-from raftlog.types import ReplicaId
 
 log = get_logger()
 
-OPERATION: Final = "queue_topics"
 MARKER_EPOCH: Final = 0
 """The leader epoch of the state that marks a deleted group. Real leaders have higher ones."""
 SLICE = 50
 """Other work runs after this many groups or partitions, since some need no waiting."""
 _DEAD_LETTER_TOPIC: Final = "errors.deadletterqueue.topic.name"
-_ANSWER: Final = tuple_of(error=OneOf(ErrorCode), topics=Items(Id(16), TOPICS_MAX))
 
 
 class _Reader(NamedTuple):
@@ -54,32 +43,28 @@ class _Reader(NamedTuple):
 
 
 class QueueRetention:
-    """Asks the coordinators how far queues have got, and answers other brokers for its groups."""
+    """Asks the coordinators how far queues have got."""
 
     def __init__(
         self,
         *,
         reactor: Reactor,
-        rpc: Rpc,
         live: LiveSettings,
         image: Callable[[], MetadataImage],
-        leaders: Leaders,
-        groups: GroupCoordinators,
+        group_topics: ShareGroupTopics,
         states: ShareStates,
     ) -> None:
         self._reactor = reactor
         self._live = live
         self._image = image
-        self._groups = groups
+        self._group_topics = group_topics
         self._states = states
-        self._calls = CoordinatorCalls(rpc, leaders, groups, _ANSWER)
         self._is_enabled = live.switch("group.share.keep.unfinished.records")
         self._configs: Mapping[ConfigResource, Mapping[str, str]] = {}
         self._group_ids: list[str] = []
         """The groups that have a dead-letter topic in `_configs`."""
         self._asked: dict[Replica, Callable[[int], None]] = {}
         self._is_running = False
-        rpc.serve(OPERATION, tuple_of(group_id=Text(ID_BYTES_MAX)), self._serve)
 
     def may_keep(self, replica: Replica) -> bool:
         """Return whether a queue could keep records of this partition: the cluster has one, and
@@ -149,16 +134,11 @@ class QueueRetention:
 
     async def _topics_of(self, group_id: str) -> Sequence[bytes] | None:
         """Return the ids of a share group's topics, or None if there is no such group."""
-        if self._image().topic(CONSUMER_OFFSETS) is None:
-            return None
-
-        def ask(done: Callable[[tuple[ErrorCode, Sequence[bytes]]], None]) -> None:
-            self._calls.call(group_id, OPERATION, [group_id], done, lambda error: done((error, ())))
-
-        error, topic_ids = await Call[tuple[ErrorCode, Sequence[bytes]]](ask)
-        if error not in (ErrorCode.NONE, ErrorCode.GROUP_ID_NOT_FOUND):
-            raise KafkaError(error, f"the coordinator of the group {group_id} does not answer")
-        return None if error else topic_ids
+        found = await Call[TopicsOfGroup](partial(self._group_topics.ask, group_id))
+        if not found.is_known:
+            text = f"the coordinator of the group {group_id} does not answer"
+            raise KafkaError(found.error, text)
+        return None if found.error else found.ids
 
     async def _first_unfinished(self, reader: _Reader, replica: Replica) -> int:
         if reader.exists:
@@ -179,20 +159,6 @@ class QueueRetention:
         if error not in (ErrorCode.NONE, ErrorCode.POLICY_VIOLATION):
             raise KafkaError(error, f"the state of the share group {key.group_id} is out of reach")
         return stored
-
-    @only_reads
-    def _serve(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
-        (group_id,) = arguments
-        try:
-            coordinator = self._groups.find(group_id)
-        except KafkaError as refused:
-            on_answer(RpcAnswer([int(refused.code), []]))
-            return
-        exists = coordinator.get(group_id, ShareGroupKind) is not None
-        found = ErrorCode.NONE if exists else ErrorCode.GROUP_ID_NOT_FOUND
-        topic_ids = list(coordinator.first_sizes(group_id))
-        # A deposed coordinator may not know the group.
-        coordinator.confirm(lambda error: on_answer(RpcAnswer([int(error or found), topic_ids])))
 
 
 def _warn(error: KafkaError) -> None:

@@ -1,26 +1,43 @@
 """Asks a share group's coordinator which topics the group reads.
 
-share_group_topics  [group]  ->  [error, names]
+share_group_topics  [group]  ->  [error, [topic id, ...], [subscribed name, ...]]
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from metadata.cluster.image import MetadataImage
 from metadata.rpc import ITEMS_MAX, TEXT, OnAnswer, Rpc, RpcAnswer
 from partitions.coordinators.groups.coordinators import GroupCoordinators
 from partitions.coordinators.groups.kinds import ShareGroupKind
+from partitions.coordinators.groups.share.group import TOPICS_MAX
 from partitions.coordinators.runtime.coordinator_calls import CoordinatorCalls
 from partitions.coordinators.runtime.coordinators import ID_BYTES_MAX, Leaders
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import CONSUMER_OFFSETS
-from raftlog.cbor_schema import Items, OneOf, Text, tuple_of
+from raftlog.cbor_schema import Id, Items, OneOf, Text, tuple_of
 from raftlog.only_reads import only_reads
 from raftlog.types import ReplicaId
 
 OPERATION: Final = "share_group_topics"
+_ANSWER: Final = tuple_of(
+    error=OneOf(ErrorCode), ids=Items(Id(16), TOPICS_MAX), subscribed=Items(TEXT, ITEMS_MAX)
+)
+
+
+class TopicsOfGroup(NamedTuple):
+    error: ErrorCode
+    """GROUP_ID_NOT_FOUND if there is no such share group."""
+    ids: Sequence[bytes] = ()
+    """The topics that the group has read."""
+    subscribed: Sequence[str] = ()
+    """The topics that its members subscribe to, which need not exist."""
+
+    @property
+    def is_known(self) -> bool:
+        return self.error in (ErrorCode.NONE, ErrorCode.GROUP_ID_NOT_FOUND)
 
 
 class ShareGroupTopics:
@@ -33,23 +50,21 @@ class ShareGroupTopics:
         coordinators: GroupCoordinators,
         image: Callable[[], MetadataImage],
     ) -> None:
-        answer = tuple_of(error=OneOf(ErrorCode), names=Items(TEXT, ITEMS_MAX))
-        self._calls = CoordinatorCalls(rpc, leaders, coordinators, answer)
+        self._calls = CoordinatorCalls(rpc, leaders, coordinators, _ANSWER)
         self._coordinators = coordinators
         self._image = image
         rpc.serve(OPERATION, tuple_of(group_id=Text(ID_BYTES_MAX)), self._serve)
 
-    def ask(self, group_id: str, done: Callable[[ErrorCode, Sequence[str]], None]) -> None:
-        """Call `done` with the topics that the group has read, or that its members subscribe to."""
+    def ask(self, group_id: str, done: Callable[[TopicsOfGroup], None]) -> None:
         if self._image().topic(CONSUMER_OFFSETS) is None:  # There are no groups yet.
-            done(ErrorCode.NONE, ())
+            done(TopicsOfGroup(ErrorCode.GROUP_ID_NOT_FOUND))
             return
         self._calls.call(
             group_id,
             OPERATION,
             [group_id],
-            done=lambda answer: done(*answer),
-            failed=lambda error: done(error, ()),
+            done=lambda answer: done(TopicsOfGroup(*answer)),
+            failed=lambda error: done(TopicsOfGroup(error)),
         )
 
     @only_reads
@@ -58,10 +73,12 @@ class ShareGroupTopics:
         try:
             coordinator = self._coordinators.find(group_id)
         except KafkaError as refused:
-            on_answer(RpcAnswer([int(refused.code), []]))
+            on_answer(RpcAnswer([int(refused.code), [], []]))
             return
-        group, topics = coordinator.get(group_id, ShareGroupKind), self._image().topics
-        names = {topics[each].name for each in coordinator.first_sizes(group_id) if each in topics}
-        if group is not None:
-            names.update(*[each.topics for each in group.machine.subscriptions()])
-        coordinator.confirm(lambda error: on_answer(RpcAnswer([int(error), sorted(names)])))
+        group = coordinator.get(group_id, ShareGroupKind)
+        found = ErrorCode.GROUP_ID_NOT_FOUND if group is None else ErrorCode.NONE
+        subscriptions = () if group is None else group.machine.subscriptions()
+        names = sorted({name for each in subscriptions for name in each.topics})
+        ids = list(coordinator.first_sizes(group_id))
+        # A deposed coordinator may not know the group.
+        coordinator.confirm(lambda error: on_answer(RpcAnswer([int(error or found), ids, names])))
