@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
-import sys
-import textwrap
 from copy import deepcopy
 from functools import partial
 from random import Random
@@ -31,6 +28,7 @@ from partitions.testing.command import SimCommand
 from partitions.testing.logs import quiet_logs
 from partitions.testing.object_store import MemoryBucket
 from partitions.testing.reading import bounds, visible
+from tests.mutants import mutate  # noqa: F401
 
 SECOND_US = 1_000_000
 ACLS = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
@@ -217,13 +215,6 @@ async def compact(site, *keys):
     while any(r.offset < end and r.key in keys for r in await visible(site.old, "t")):
         await site.write("t", *[Record(key=key, value=bytes(600)) for key in keys])
         await site.sleep(SECOND_US)
-
-
-def mutate(monkeypatch, function, right, wrong):
-    text, made = textwrap.dedent(inspect.getsource(function)), {}
-    assert right in text
-    exec(text.replace(right, wrong), vars(sys.modules[function.__module__]), made)
-    monkeypatch.setattr(function, "__code__", made[function.__name__].__code__)
 
 
 async def show(site, client):
