@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import secrets
 import signal
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import closing, contextmanager
@@ -64,7 +66,8 @@ def client_of(target: Target, settings_option: str = "--client-config") -> Itera
     client_id = dict(target.client_settings).get("client.id", CLIENT_ID)
     protection = security(target)._replace(option=settings_option)
     network = TrioSockets(client_id, protection, lookup_s=target.timeout_s, doubts_settings=True)
-    with closing(Client(network, target.bootstrap, timeout_s=target.timeout_s)) as client:
+    client = Client(network, target.bootstrap, timeout_s=target.timeout_s, logs_in=target.logs_in)
+    with closing(client):
         yield client
 
 
@@ -114,14 +117,23 @@ async def serve_metrics(copier: Copier, address: Address | None) -> None:
     once."""
     if address is None:
         return
+    from metadata.settings.name_access import NameAccess
     from partitions.ops import http
     from partitions.ops.endpoints import AdminResponse, text_answer
+    from partitions.ops.names import Pseudonyms
     from partitions.server.host.admin import AdminPort
+    from partitions.tools.admin.broker_metrics import TOKEN_VARIABLE
+
+    token = os.environ.get(TOKEN_VARIABLE, "").strip()
+    access = NameAccess(is_restricted=True, token=token or None)
+    pseudonyms = Pseudonyms(secrets.token_bytes(32))
 
     async def respond(request: http.HttpRequest) -> AdminResponse:
         if request.path != "/metrics":
             return text_answer(404, "there is only /metrics\n")
-        return AdminResponse(200, TEXT, iter([exposition(copier.progress, reactor.wall_ms())]))
+        hide = pseudonyms.of if request.hides_names else None
+        body = exposition(copier.progress, reactor.wall_ms(), hide)
+        return AdminResponse(200, TEXT, iter([body]))
 
     reactor = TrioReactor()
     try:
@@ -131,4 +143,4 @@ async def serve_metrics(copier: Copier, address: Address | None) -> None:
     with listener:
         bound = Address(address.host, listener.getsockname()[1])
         note(f"quorate: metrics at http://{bound}/metrics")
-        await AdminPort(listener, respond, Complaints(reactor)).run()
+        await AdminPort(listener, respond, Complaints(reactor), access=access).run()

@@ -76,11 +76,13 @@ class Client:
         timeout_s: float = TIMEOUT_S,
         retry: RetryPolicy | None = None,
         versions: Mapping[ApiKey, int] | None = None,
+        logs_in: bool = False,
     ) -> None:
         """`timeout_s` limits each connect and each response, and by default also the time for
         retries.
 
         `versions` pins the versions of some APIs, so that brokers are not asked which they support.
+        `logs_in` tells the client's users that `network` has credentials.
         """
         if not bootstrap:
             raise ValueError("a client needs the address of a broker")
@@ -88,6 +90,7 @@ class Client:
         self.timeout_s = timeout_s
         self.retry = retry or RetryPolicy(timeout_s)
         self.versions = versions or {}
+        self.logs_in = logs_in
         self.routes = RoutingTable(bootstrap)
         self._connections: dict[Address, ClientConnection] = {}
         self._offered: dict[ClientConnection, dict[int, range]] = {}

@@ -103,6 +103,8 @@ class CopyProgress:
     yet."""
     cycle_begun_s: float | None = None
     """When the current cycle began, on the network's clock. It is None between cycles."""
+    has_acls: bool = False
+    """Whether the source enforces ACLs, which may hide the names in `left`."""
 
     def lag_s(self, now_ms: int) -> float:
         """Return how many seconds of data a loss of the source would cost now. Before the first
@@ -298,6 +300,7 @@ class Copier:
         self._faults = [fault for fault in self._faults if self._goes_on_after(fault)]
         description = await self._describe()
         self._is_doubted = description.is_doubted
+        self.progress.has_acls |= description.has_authorizer
         ids = {topic.id for topic in description.topics}
         # Whether the target refuses a whole topic is asked again in every cycle.
         self.stopped = {

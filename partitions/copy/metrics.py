@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from partitions.copy.copier import CopyProgress
@@ -57,10 +58,14 @@ SECTION: Final = Section(
 )
 
 
-def exposition(progress: CopyProgress, now_ms: int) -> bytes:
-    """Render a copier's progress in Prometheus's text format."""
+def exposition(
+    progress: CopyProgress, now_ms: int, hide: Callable[[str], str] | None = None
+) -> bytes:
+    """Render a copier's progress in Prometheus's text format. If the source has ACLs, `hide`
+    replaces the names of topics."""
     left: dict[str, int] = {}
-    for (topic, _), count in progress.left.items():
+    for (name, _), count in progress.left.items():
+        topic = hide(name) if hide and progress.has_acls else name
         left[topic] = left.get(topic, 0) + count
     rows: dict[str, list[Row]] = {
         "lag_seconds": [((), progress.lag_s(now_ms))],

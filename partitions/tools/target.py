@@ -17,6 +17,11 @@ DEFAULT_TIMEOUT_S = 10.0
 DEFAULT_PATIENCE_S: Final = 30.0
 TIMEOUT_MIN_S: Final = 0.1
 TIMEOUT_MAX_S: Final = 3600
+CERTIFICATE_SETTINGS: Final = (
+    "ssl.certificate.location",
+    "ssl.certificate.pem",
+    "ssl.keystore.location",
+)
 
 # These variables of the environment choose a cluster or a store.
 BOOTSTRAP_VARIABLE: Final = "QUORATE_BOOTSTRAP"
@@ -47,6 +52,16 @@ class Target:
     def servers(self) -> str:
         """Return the addresses as a value for `bootstrap.servers`."""
         return ",".join(map(str, self.bootstrap))
+
+    @property
+    def has_certificate(self) -> bool:
+        return any(name in CERTIFICATE_SETTINGS for name, _ in self.client_settings)
+
+    @property
+    def logs_in(self) -> bool:
+        """Return whether the client identifies itself, with SASL or a certificate."""
+        protocol = dict(self.client_settings).get("security.protocol", "").lower()
+        return protocol.startswith("sasl_") or (protocol == "ssl" and self.has_certificate)
 
     def renewed(self) -> Target:
         """Return a copy with the certificates and passwords that are on disk now."""

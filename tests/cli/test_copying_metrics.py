@@ -1,0 +1,65 @@
+"""The metrics of a backup or a mirror name topics only to those whom a broker would name them."""
+
+from __future__ import annotations
+
+import time
+from functools import partial
+
+import pytest
+import trio
+
+from cli.copying.running import serve_metrics
+from partitions.copy.mirror.following import Mirror
+from partitions.tools.admin import broker_metrics
+from raftlog import free_ports
+from raftlog.addresses import Address
+from tests.mutants import caught
+from tests.partitions.copy.kit import Site
+from tests.partitions.copy.stories import ACLS_ON
+
+TOKEN = "a-token-of-some-length"
+
+
+def mirrored(settings):
+    site = Site()
+    (broker,) = site.source.brokers.values()
+    site.run(broker.stop())
+    broker.settings = broker.settings | settings
+    broker.start()
+    site.run(site.source.all_alive())
+    site.run(site.topic("merger"))
+    site.run(site.write("merger", b"record"))
+    mirror = Mirror(site.old, site.new, allows_unprotected=True)
+    site.run(mirror.cycle())
+    return mirror
+
+
+async def is_named(copier, monkeypatch, token):
+    address = Address("127.0.0.1", free_ports.pick(1)[0])
+    listens = trio.Event()
+    monkeypatch.setattr("cli.copying.running.note", lambda text: listens.set())
+    monkeypatch.setenv(broker_metrics.TOKEN_VARIABLE, TOKEN)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(serve_metrics, copier, address)
+        await listens.wait()
+        monkeypatch.setenv(broker_metrics.TOKEN_VARIABLE, token)
+        get = partial(broker_metrics.get, address, "/metrics", time.monotonic() + 60, None)
+        body = str(await trio.to_thread.run_sync(get))
+        nursery.cancel_scope.cancel()
+    assert "quorate_copy_offsets_left{topic=" in body
+    return "merger" in body
+
+
+@pytest.mark.usefixtures("quiet")
+def test_a_source_with_acls_has_its_topics_named_on_loopback_and_for_the_token(monkeypatch):
+    protected, unprotected = mirrored(ACLS_ON), mirrored({})
+
+    def names(copier, token=""):
+        return trio.run(is_named, copier, monkeypatch, token)
+
+    assert names(protected)
+    monkeypatch.setattr("partitions.server.host.admin.is_loopback", lambda host: False)
+    assert names(unprotected) and names(protected, TOKEN)
+    assert not names(protected) and not names(protected, "wrong")
+    with caught(serve_metrics, "is_restricted=True", "is_restricted=False"):
+        assert not names(protected)
