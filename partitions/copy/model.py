@@ -277,6 +277,8 @@ class ClusterDescription(Struct, frozen=True, kw_only=True):
     acls: list[AclBinding] = field(default_factory=list, name="rules")
     has_authorizer: bool = False
     """Whether the cluster enforces ACLs. Earlier releases did not store it."""
+    has_logins: bool = False
+    """Whether the cluster was read with a login. Earlier releases did not store it."""
     quotas: list[Quota] = []
     settings: dict[str, str] = {}
     """The cluster-wide dynamic broker settings."""

@@ -326,7 +326,7 @@ def test_programs_lose_and_repeat_nothing(site: Site, rounds: int) -> None:
     assert f"{len(site.sent)} accepted, 0 rejected, 0 failed" in site.said("worker")
     assert "delivered again" not in site.said("worker")
     restore = ("backup", "restore", str(site.root / "backup"), "--topic", "orders=restored")
-    assert (done := command(site.target.open, *restore)).code == 0, done
+    assert (done := command(site.target.open, *restore, "--allow-unprotected")).code == 0, done
     assert site.values(site.target, "restored") == site.sent
 
 

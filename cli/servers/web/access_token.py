@@ -13,10 +13,9 @@ from cli.servers.web.listener import WebListener
 from metadata.input.files import PASSWORDS, read_text
 from partitions.tools.client_settings import registries
 from partitions.tools.errors import Invalid
-from partitions.tools.target import Target
+from partitions.tools.target import CERTIFICATE_SETTINGS, Target
 
 _TOKEN: Final = re.compile(r"[!-~]{16,256}")
-_CERTIFICATES: Final = ("ssl.certificate.location", "ssl.certificate.pem", "ssl.keystore.location")
 
 
 def token_of(listener: WebListener, target: Target, *, uses_registry: bool = False) -> str:
@@ -38,19 +37,15 @@ def token_of(listener: WebListener, target: Target, *, uses_registry: bool = Fal
                 "`quorate storage random-id` generates one"
             )
         return token
-    has_credentials = protocol == "ssl" and _has_certificate(target)
+    has_credentials = target.logs_in
     has_credentials |= uses_registry and _has_registry_credentials(target)
     is_needed = has_credentials and not listener.unsafe_no_authentication
     return secrets.token_hex(24) if is_needed else ""
 
 
-def _has_certificate(target: Target) -> bool:
-    return any(name in _CERTIFICATES for name, _ in target.client_settings)
-
-
 def _has_registry_credentials(target: Target) -> bool:
     names = {name.removeprefix(registries.PREFIX) for name, _ in target.registry.settings}
     urls = ",".join(text for _, text in target.registry.named).lower()
-    inherits_certificate = "https://" in urls and _has_certificate(target)
-    has_own = not names.isdisjoint((registries.USER_INFO, registries.TOKEN, *_CERTIFICATES))
+    inherits_certificate = "https://" in urls and target.has_certificate
+    has_own = not names.isdisjoint((registries.USER_INFO, registries.TOKEN, *CERTIFICATE_SETTINGS))
     return has_own or "@" in urls or inherits_certificate

@@ -529,9 +529,9 @@ class BackupRestore:
                 names[topic.name] = source.topic.name
         added = [acl for acl in self.description.acls if not acl_fault(Acl(*astuple(acl)))]
         for saved, names in points.values():
+            await protection.require_protection(self._client, saved)
             if not protection.has_authorizer(saved):
                 continue
-            await protection.require_authorizer(self._client)
             acls = protection.acls_by_topic(saved, names.values())
             topics = {new: acls[old] for new, old in names.items()}
             found = await protection.exposed_by_restore(self._client, topics, added)

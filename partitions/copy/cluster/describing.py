@@ -121,7 +121,7 @@ async def describe_cluster(
     For `saved`, see `group_positions`. `broker` is chosen anew, and serves for further reads.
     `role` is the word for the cluster in the names of the steps in `phase`.
     """
-    phase = phase or Phase()
+    phase, logs_in = phase or Phase(), client.logs_in
     phase.begin(f"reading the {role}'s groups")
     broker = broker or CurrentBroker(client)
     broker.forget()
@@ -170,6 +170,7 @@ async def describe_cluster(
         unreadable=[name for name in listed if name not in entries],
         missing_groups=missing,
         registry=registry,
+        has_logins=logs_in,
     )
     phase.begin(f"reading the {role}'s settings, users, ACLs and quotas")
     found = await with_entries(client, found, with_users=with_users)

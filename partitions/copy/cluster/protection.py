@@ -42,13 +42,21 @@ def acls_by_topic(source: ClusterDescription, names: Iterable[str]) -> Protected
     return {name: acls.of(name) for name in names}
 
 
-async def require_authorizer(target: Client) -> None:
-    """Raise Unprotected unless the target enforces ACLs."""
-    if await _acls(target) is None:
+async def require_protection(target: Client, source: ClusterDescription) -> None:
+    """Raise Unprotected if the source has ACLs or logins, and the target has nothing in their
+    place."""
+    lacks_logins = source.has_logins and not target.logs_in
+    if not (has_authorizer(source) or lacks_logins) or await _acls(target) is not None:
+        return
+    if has_authorizer(source):
         raise Unprotected(
             "the source protects its records with ACLs, and this cluster has no authorizer, so "
             f"every client could read them: set authorizer.class.name here, {OR_FLAG}"
         )
+    raise Unprotected(
+        "the source's clients log in, and this cluster serves clients without a login, so anybody "
+        f"could read the records: connect to a listener with SASL or certificates, {OR_FLAG}"
+    )
 
 
 async def exposed(

@@ -222,11 +222,11 @@ class ClusterTarget:
         have.
 
         Returns, by source topic id, the reason for each topic that cannot be written. Raises
-        Unprotected if the source enforces ACLs and the target does not.
+        Unprotected if the source has ACLs or logins, and the target does not.
         """
         self.phase.begin("reading the target's topics")
         await imports.require(self._client)
-        await self._require_authorizer(source)
+        await self._require_protection(source)
         present = await self.existing()
         if not source.is_doubted:
             await self._write_cluster_settings(source, present)
@@ -264,9 +264,9 @@ class ClusterTarget:
             refused[topic_id] = self._refused(topic, f"it cannot be written: {error}")
         return refused | await self._hold_back_exposed(source)
 
-    async def _require_authorizer(self, source: ClusterDescription) -> None:
-        if protection.has_authorizer(source) and not self._allows_unprotected:
-            await protection.require_authorizer(self._client)
+    async def _require_protection(self, source: ClusterDescription) -> None:
+        if not self._allows_unprotected:
+            await protection.require_protection(self._client, source)
 
     async def _hold_back_exposed(self, source: ClusterDescription) -> dict[str, CopyFaultCause]:
         """Return a cause for each topic that is more open here than in the source, by id, and leave

@@ -107,6 +107,23 @@ def test_a_cluster_without_an_authorizer_gets_protected_records_only_on_request(
     assert site.run(promotion.run(0)).is_open
 
 
+def test_records_behind_a_login_are_only_copied_behind_a_login():
+    site = site_with({}, {})
+    site.old.logs_in = True
+    process = site.process()
+    process.client = lambda cluster: site.old if cluster is site.source else site.new
+    site.run(process.backup().cycle())
+    works = process.mirror().cycle, lambda: process.restore(topics={"t": "u"})
+    for work in works:
+        with pytest.raises(Unprotected, match="without a login"):
+            site.run(work())
+    assert not {"t", "u"} & {*names_in(site)}
+    site.new.logs_in = True
+    for work in works:
+        site.run(work())
+    assert [site.run(values(site.new, name)) for name in "tu"] == [[b"secret"]] * 2
+
+
 @pytest.mark.parametrize("is_mirror", [True, False])
 def test_acls_precede_the_records_that_they_protect(is_mirror):
     site, seen = site_with(ACLS_ON, SECURE), []
@@ -206,6 +223,7 @@ def test_a_restore_between_two_points_brings_back_no_revoked_access():
 
 MUTANTS = [
     (protection.has_authorizer, "source.has_authorizer or ", "", "a_cluster", ()),
+    (protection.require_protection, "source.has_logins", "False", "records_behind", ()),
     (Promotion._run, " or isinstance(error, Unprotected)", "", "a_cluster", ()),
     (ClusterTarget.begin, " | await self._hold_back_exposed(source)", "", "acls_precede", (True,)),
     (BackupRestore._check_protection, "found.items()", "()", "a_single", ()),

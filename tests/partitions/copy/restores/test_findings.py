@@ -111,6 +111,7 @@ NOT_COMPARED = {
         "missing_groups": "a message about them is a part of `denied`",
         "is_doubted": "a message about it is a part of `denied`",
         "has_authorizer": "a restore checks the target against both points",
+        "has_logins": "a restore checks the target against both points",
         "unauthorized": "it repeats a part of `omitted`",
         "unseen": "it says what cannot be compared",
     },
