@@ -252,11 +252,7 @@ def _point(key: str, point: RecoveryPoint | BackupDamaged) -> Document:
         cluster_id, contents = point.description.cluster_id, _contents(point)
         problems = [*[str(f) for f in point.faults if not f.is_cured], *point.description.denied]
         problems += point.description.unauthorized
-        problems += [
-            f"{topic.name}-{partition}: an open transaction held back committed records"
-            for topic in point.description.topics
-            for partition in topic.held_back
-        ]
+        problems += verification.held_back(point.description)
         state = "faults" if problems else "ok"
     return {
         "time": iso(layout.time_of(key)),

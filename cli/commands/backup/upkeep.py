@@ -85,8 +85,8 @@ def verify(location: BackupLocation, passphrase: str | None, rate: int | None, o
     records between two recovery points were missed, or if the newest recovery point lacks something
     that the cluster had. Each problem is named.
 
-    Exits with 7 if retention may have deleted records just before the newest recovery point, or if
-    ACLs hid something from that backup.
+    Exits with 7 if retention may have deleted records just before the newest recovery point, if
+    ACLs hid something from that backup, or if an open transaction held back committed records.
     """
     from cli.copying import backups, running
     from partitions.copy.backup.encryption import WRONG_PASSPHRASE

@@ -19,6 +19,7 @@ from partitions.copy.backup.source import read_segment
 from partitions.copy.comparison import compare
 from partitions.copy.model import (
     BackupDamaged,
+    ClusterDescription,
     CopyFault,
     CopyFaultCause,
     CopyFaultKind,
@@ -52,8 +53,17 @@ class Verified(NamedTuple):
     notices: list[str]
     compared: dict[str, dict[str, int]]
     lacking: list[str]
-    """A message for each gap just before the newest point that is not among `faults`, and for each
-    thing that was asked for, but was hidden from that point's user."""
+    """A message for each gap just before the newest point that is not among `faults`, for each
+    thing that was asked for, but was hidden from that point's user, and for `held_back`."""
+
+
+def held_back(description: ClusterDescription) -> list[str]:
+    """Return a message for each partition of a recovery point that a transaction has cut short."""
+    return [
+        f"{topic.name}-{partition}: an open transaction held back committed records"
+        for topic in description.topics
+        for partition in topic.held_back
+    ]
 
 
 async def verify(
@@ -127,6 +137,7 @@ def _compared(
     behind = [str(fault) for fault in point.faults if not fault.is_copied_anew]
     gaps = [f for f in point.faults if f.kind in _GAPS and f.is_copied_anew]
     lacking = [*[str(f) for f in gaps if f not in found.faults], *description.unauthorized]
+    lacking += held_back(description)
     return found._replace(
         lacking=lacking,
         differences=list(dict.fromkeys([*behind, *as_written.differences])),

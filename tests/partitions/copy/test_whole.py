@@ -223,6 +223,7 @@ async def behind_a_transaction(site, is_thorough, is_behind=True):
     writer = site.process().backup()
     writer._cluster._patience_s, writer._cluster._is_thorough = 1, is_thorough
     time_ms = (await writer.cycle()).description.taken_ms
+    assert len((await verify(site)).lacking) == is_behind
     for name, when in ("newest", None), ("exact", time_ms), ("later", time_ms + 1):
         done = await site.restore(topics={"t": name}, time_ms=when)
         kinds = [each.kind for each in done.findings if each.is_difference]
@@ -231,6 +232,7 @@ async def behind_a_transaction(site, is_thorough, is_behind=True):
     await producer.end(commits=False)
     await site.sleep(SECOND_US)
     await writer.cycle()
+    assert (await verify(site)).lacking == []
     for name, when in ("whole", None), ("completed", time_ms + 1):
         assert (await site.restore(topics={"t": name}, time_ms=when)).differences == []
         assert await values(site.new, name) == [b"saved"] + [b"committed"] * is_behind
