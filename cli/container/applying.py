@@ -24,9 +24,9 @@ from cli.container.readiness import APPLIED, outcome_file
 from cli.container.settings import INTERNAL_FACTORS, Container
 from cli.terminal.output import note
 from partitions.tools.apply.applying import apply_declarations
-from partitions.tools.apply.declarations import Difference
+from partitions.tools.apply.declarations import Declarations, Difference
 from partitions.tools.apply.file import read_declarations
-from partitions.tools.errors import Failed, PreconditionFailed
+from partitions.tools.errors import Differs, Failed, PreconditionFailed
 from partitions.tools.target import BOOTSTRAP_VARIABLE, Target
 from raftlog import launcher
 from raftlog.addresses import join
@@ -73,7 +73,8 @@ def apply_file(here: Container, file: Path, target: Target, wait_s: float) -> li
     """Create or update the topics and other resources that `file` declares, and return the changes.
 
     An invalid file fails at once. A failure to apply it is retried for up to `wait_s` seconds,
-    because other brokers and the schema registry may still be starting.
+    because other brokers and the schema registry may still be starting. Too few replicas raise
+    Differs, but count as applied: an unready container would add none, and stall an upgrade.
     """
     declared, deadline, told = read_declarations(file), time.monotonic() + wait_s, ""
     if (replicas := here.settings.integer(INTERNAL_FACTORS[0])) < 3:
@@ -85,6 +86,9 @@ def apply_file(here: Container, file: Path, target: Target, wait_s: float) -> li
         try:
             with _own_registry(here, target) if lacks_registry else nullcontext(target) as whole:
                 apply_declarations(whole, declared, changes.append)
+        except Differs:
+            _finish(here, declared)
+            raise
         except Failed as error:
             _record(here, error.message)
             if time.monotonic() >= deadline:
@@ -94,9 +98,13 @@ def apply_file(here: Container, file: Path, target: Target, wait_s: float) -> li
                 note(f"quorate: {file} is not applied yet: {told}")
             time.sleep(RETRY_S)
         else:
-            applied_retention.remember(declared, here.data)
-            _record(here, APPLIED)
+            _finish(here, declared)
             return changes
+
+
+def _finish(here: Container, declared: Declarations) -> None:
+    applied_retention.remember(declared, here.data)
+    _record(here, APPLIED)
 
 
 @contextmanager

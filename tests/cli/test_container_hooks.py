@@ -6,17 +6,21 @@ import os
 import socket
 import subprocess
 import sys
+from unittest.mock import Mock
 
 import pytest
 import trio
 import trio.testing
 
+from cli.container import applying, readiness
 from cli.container.discovery import PAUSE_S, Discovery
 from cli.container.kubernetes import node_label
+from cli.container.settings import read_container
 from cli.container.stopping import ALIVE_S, SILENCES_MAX, wait_until_spared
 from partitions.ops.stopping import as_json, ticket_of
 from partitions.replicas.redundancy import RiskCause, StopRisk
-from partitions.tools.errors import PreconditionFailed
+from partitions.tools.errors import Differs, Failed, PreconditionFailed
+from partitions.tools.target import Target
 from raftlog.disk.tickets import ticket_in
 
 YES = as_json(1, True, []).encode()
@@ -174,3 +178,14 @@ def test_the_health_check_imports_neither_trio_nor_the_broker(tmp_path):
         printed = subprocess.check_output(command, env=os.environ | variables, text=True)
     assert "the admin port does not respond" in printed
     assert printed.splitlines()[-1] == "imported:"
+
+
+@pytest.mark.parametrize(("error", "is_ready"), [(Differs, True), (Failed, False)])
+def test_too_few_replicas_keep_no_container_unready(error, is_ready, tmp_path, monkeypatch):
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    monkeypatch.setattr(applying, "apply_declarations", Mock(side_effect=error("the reason")))
+    (file := tmp_path / "topics.toml").write_text("[topics.orders]\nreplication_factor = 3\n")
+    here = read_container(None, {"QUORATE_LOG_DIRS": str(tmp_path)})
+    with pytest.raises(error, match="the reason"):
+        applying.apply_file(here, file, Target((), 1), wait_s=0)
+    assert (readiness.unapplied(here) == []) == is_ready
