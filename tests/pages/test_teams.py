@@ -11,6 +11,7 @@ import pytest
 
 from tests.live.waiting import wait_for
 from tests.pages.cluster import DESK
+from tests.pages.identity_provider import start_provider
 from tests.pages.lone_broker import ALONE, start
 from tests.pages.reader import SOON_S, block_of, follow
 
@@ -19,35 +20,6 @@ pytestmark = [pytest.mark.live, pytest.mark.soak, pytest.mark.timeout(900)]
 PAGE = "operate/teams.md"
 OWN = {"https://id.example": "http://127.0.0.1:8000", "SASL_SSL": "SASL_PLAINTEXT"}
 OWN |= {"ssl.ca.location=ca.pem\n": ""}
-PROVIDER = """
-import base64, json, time
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from joserfc import jwk, jwt
-
-KEY = jwk.RSAKey.generate_key(2048, {"kid": "1"})
-
-class Provider(BaseHTTPRequestHandler):
-    def do_GET(self):
-        self.answer({"keys": [KEY.as_dict(private=False)]})
-
-    def do_POST(self):
-        self.rfile.read(int(self.headers["Content-Length"]))
-        user = base64.b64decode(self.headers["Authorization"].split()[1]).decode().split(":")[0]
-        claims = {"groups": ["/" + user.removesuffix("-app")], "aud": "kafka"}
-        claims |= {"sub": user.encode().hex(), "preferred_username": f"service-account-{user}"}
-        claims |= {"iss": "http://127.0.0.1:8000/realms/company", "exp": int(time.time()) + 3600}
-        self.answer({"access_token": jwt.encode({"alg": "RS256", "kid": "1"}, claims, KEY)})
-
-    def answer(self, document):
-        self.send_response(200)
-        self.send_header("Content-Type", "application/json")
-        self.end_headers()
-        self.wfile.write(json.dumps(document).encode())
-
-server = ThreadingHTTPServer(("127.0.0.1", 8000), Provider)
-print("listening", flush=True)
-server.serve_forever()
-"""
 TRANSACTION = """
 import sys
 from confluent_kafka import Producer
@@ -77,11 +49,9 @@ sasl.password=of-admin
 
 def test_two_teams_use_everything_and_see_nothing_of_each_other(site):
     machine = site.machine(DESK)
-    machine.save("provider.py", PROVIDER)
     machine.save("transaction.py", TRANSACTION)
     machine.save("admin.properties", ADMIN)
-    provider = machine.start("python provider.py")
-    wait_for(lambda: "listening" in provider.output, SOON_S, "the provider")
+    start_provider(machine)
     settings = block_of("operate/acls.md", "authorizer.class.name").text
     settings += block_of(PAGE, "groups.claim.name").replaced(OWN).text
     admin = "--add-scram 'SCRAM-SHA-256=[name=admin,password=of-admin]'"
