@@ -5,7 +5,9 @@ from __future__ import annotations
 import pytest
 
 from metadata.settings.security import AUTHORIZER
+from partitions.broker.broker import Broker
 from tests.cli.acls.kit import SimSite
+from tests.mutants import caught
 
 CREATE = "acl create alice --produce t"
 
@@ -40,3 +42,10 @@ def test_deleted_acls_stop_nobody_and_the_first_one_waits_for_all_brokers(site):
     assert "is not set on broker 3" in site.command(CREATE).err
     assert restart(site, standard) is None
     site.admin(CREATE)
+
+
+@pytest.mark.guard
+def test_a_mutant_ignores_the_stored_acls(site):
+    site.admin(CREATE)
+    with caught(Broker._would_ignore_acls, "return is_unset", "return False"):
+        assert restart(site, None) is not None

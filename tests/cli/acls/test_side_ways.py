@@ -5,12 +5,16 @@ from __future__ import annotations
 import pytest
 
 from metadata.cluster.acls import AclPermission
+from metadata.cluster.decisions.dead_letters import owner_after
 from partitions import wire
+from partitions.api.admin import dead_letter_permissions
+from partitions.api.framework import dead_letter_owners, delay_permissions
 from partitions.client import ClientError, CoordinatorDestination
 from partitions.client.groups.share_consumer import ShareConsumer
 from partitions.coordinators.groups.share.share_partition import AcknowledgeType
 from partitions.copy.cluster import describing
 from tests.cli.acls.kit import SimSite, acl
+from tests.mutants import caught
 from tests.partitions.copy.kit import values
 
 NAME = "errors.deadletterqueue.topic.name"
@@ -133,3 +137,30 @@ def test_an_administrator_owns_nothing_and_copies_the_owner_of_others(site):
     assert site.user(f"config set --group own {NAME}=dlq.g").code == 0
     found = site.run(describing.group_settings(site.client))
     assert (found["copy"], found["own"]) == (saved, {NAME: "dlq.g"})
+
+
+@pytest.mark.guard
+def test_a_mutant_writes_through_a_delay_topic(site):
+    with caught(delay_permissions.require_write_on_targets, "if not ", "if False and "):
+        test_a_delay_topic_takes_records_only_from_writers_of_its_targets(site)
+
+
+@pytest.mark.guard
+def test_a_mutant_lets_anybody_redirect_dead_letters(site):
+    with caught(dead_letter_permissions.needs_check, "return not ", "return False and "):
+        test_changing_dead_letters_needs_read_on_the_topics_of_the_group(site, f"{NAME}=dlq.mine")
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize(
+    "mutant",
+    [
+        (owner_after, "return client", "return None"),
+        (dead_letter_owners.require_owner_may_read, "_may_read(services, caller, source)", "True"),
+        (dead_letter_owners.gains_nothing, "and not any(", "or any("),
+    ],
+    ids=lambda mutant: mutant[0].__name__,
+)
+def test_a_mutant_copies_records_that_the_owner_may_not_read(site, mutant):
+    with caught(*mutant):
+        test_an_owner_needs_no_read_until_it_can_read_the_usual_topic(site)

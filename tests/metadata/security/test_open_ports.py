@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import inspect
+
 import pytest
 
 import metadata
+from metadata.host.opening import open_store
 from metadata.host.protection import Protection
 from metadata.syncobj import SyncObj, SyncObjConf
 from raftlog import free_ports
 from raftlog.host import RaftHost, format_quorum
+from tests.mutants import caught
 
 pytestmark = pytest.mark.live
 
@@ -77,3 +81,10 @@ def test_an_optional_secret_of_clients_does_not_open_the_members_one():
 def test_white_space_around_a_secret_is_part_of_it():
     protection = Protection.of_member(" clients ", "members\n", None)
     assert (protection.secret, protection.peer_secret) == (" clients ", "members\n")
+
+
+@pytest.mark.guard
+async def test_a_mutant_serves_everybody(tmp_path, address, monkeypatch):
+    monkeypatch.setattr("raftlog.host.service.is_loopback", lambda host: True)  # its second check
+    with caught(inspect.unwrap(open_store), "has_secrets or tls", "True"):
+        await test_a_member_does_not_serve_everybody(tmp_path, address, {})

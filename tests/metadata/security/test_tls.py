@@ -32,6 +32,7 @@ from raftlog.host import TrioReactor, certificate_expiry
 from raftlog.host.tls_context import refresh
 from raftlog.types import ReplicaId
 from tests.metadata.security.certificates import Certificates
+from tests.mutants import caught
 from tests.waiting import until
 
 pytestmark = pytest.mark.live
@@ -294,3 +295,14 @@ async def test_clients_are_disconnected_when_their_certificates_expire(
         async with metadata.connect(address, tls=alice, timeout=60) as client:
             await client.put("key", "value")
             await until(lambda: ended)
+
+
+async def test_tls_alone_admits_clients_but_no_members(tmp_path, certificates) -> None:
+    (address,) = addresses(1)
+    stranger = Protection.of_client("", Tls(trusted_ca_file=certificates.ca))
+    member = Protection.of_member("", "", certificates.member())
+    async with metadata.open(tmp_path / "m", address, tls=certificates.member(), timeout=60):
+        assert (await is_needed(address, member)).value is False
+        assert (await is_needed(address, stranger)).error is not None
+        with caught(Protection.admits_member, "self.check(sock.session)", "pass"):
+            assert (await is_needed(address, stranger)).error is not None

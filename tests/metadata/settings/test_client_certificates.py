@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 from metadata.settings import InvalidSettings, load_settings
+from metadata.settings.client_certificates import ignored_requirements
+from tests.mutants import caught
 
 ALL, OWN = "ssl.client.auth", "listener.name.a.ssl.client.auth"
 ADMIN = "listener.name.admin.ssl.client.auth"
@@ -52,3 +54,9 @@ def test_a_requirement_without_effect_is_refused(protocols, given, part):
 )
 def test_other_values_are_accepted(protocols, given):
     assert given.items() <= load(protocols, given).values.items()
+
+
+@pytest.mark.guard
+def test_a_mutant_ignores_the_requirement_beside_sasl():
+    with caught(ignored_requirements, "own not in values", "False"):
+        test_a_requirement_without_effect_is_refused("SASL_SSL SSL", {ALL: "required"}, OWN)

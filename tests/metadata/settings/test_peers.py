@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from metadata.settings import consistency
 from metadata.settings.loading import InvalidSettings, load_settings
+from tests.mutants import caught
 
 LEAST = {"node.id": "1", "log.dirs": "/data"}
 FILES = {"ssl.keystore.location": "own.pem", "ssl.truststore.location": "ca.pem"}
@@ -49,3 +51,12 @@ def test_a_store_on_a_network_needs_protection_or_a_choice(port, cure):
     with pytest.raises(InvalidSettings, match=f"{port}: whoever reaches it"):
         load_settings(flags=given)
     load_settings(flags=given | cure)
+
+
+@pytest.mark.guard
+def test_mutants_leave_a_port_open():
+    with caught(consistency._peer_security, "demands_login(values)", "False"):
+        test_logins_need_protected_peers_also_on_loopback({"listeners": "SASL_SSL://127.0.0.1:9"})
+    for port, right in ("store.listener", "is_protected"), ("store.etcd.listener", "tls"):
+        with caught(consistency._store_security, f"{right} or may_be_open", "True"):
+            test_a_store_on_a_network_needs_protection_or_a_choice(port, {})

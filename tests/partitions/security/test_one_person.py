@@ -8,8 +8,10 @@ import pytest
 from structlog.testing import capture_logs
 
 from metadata.cluster.records import ScramCredential
-from partitions.security.sasl.authentications import CHECK_DELAY_US
+from partitions.security.sasl.authentication import Authentication
+from partitions.security.sasl.authentications import CHECK_DELAY_US, Authentications
 from partitions.security.sasl.rechecks import AT_ONCE_MAX, INTERVAL_US, OUTAGE_PAUSE_US
+from tests.mutants import caught
 from tests.partitions.security.kit import REFUSED, WITHOUT_GROUPS, Broker, allow, groups_of, writes
 
 SHARED = "unsafe.shared.user.names"
@@ -99,3 +101,19 @@ def test_an_open_connection_follows_the_groups_of_its_user():
         broker.directory.member_of = groups
         wait(broker, INTERVAL_US + 100_000)
         assert writes(client) == (b"ou=groups" in groups[0])
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize(
+    ("right", "wrong"),
+    [("if not may_be(result.user)", "if False"), (" and may_be(result.user)", "")],
+)
+def test_a_mutant_gives_a_name_to_two_people(right, wrong):
+    with caught(Authentication.proceed, right, wrong):
+        test_the_name_of_a_scram_user_is_not_given_to_a_token_or_to_ldap()
+
+
+@pytest.mark.guard
+def test_a_mutant_keeps_a_removed_user_connected():
+    with caught(Authentications._rechecked, "opened.connection.end(", "str("):
+        test_one_question_disconnects_all_clients_of_a_removed_user("search")

@@ -11,12 +11,14 @@ import pytest
 from cli.servers.registry import app, serving
 from cli.servers.web.access_token import token_of
 from cli.servers.web.listener import WebListener
+from cli.servers.web.logins import Logins
 from partitions.tools.client_settings.registries import RegistrySettings
 from partitions.tools.errors import Invalid
 from partitions.tools.target import Target
 from raftlog.addresses import Address
 from tests.cli.servers.console.kit import opened
 from tests.cli.servers.web.kit import call, logins_of, started
+from tests.mutants import caught
 
 pytestmark = pytest.mark.usefixtures("quiet")
 LISTENER = WebListener(Address("127.0.0.1", 0))
@@ -106,3 +108,11 @@ async def test_the_registry_takes_the_token_as_a_password_or_a_bearer_token():
         replies = [await call(api, "GET", "/subjects", {"authorization": x}) for x in headers]
         assert [each.status for each in replies] == [401, 401, 401, 200, 200]
         assert (await call(api, "GET", "/")).status == 200
+
+
+@pytest.mark.guard
+async def test_mutants_lend_the_credentials():
+    with caught(token_of, "if is_needed", "if False"):
+        test_a_token_is_generated_if_there_is_something_to_lend(target(CERTIFICATE), True, True)
+    with caught(Logins._logged_in, "raise LoginRefused(_NEEDS_TOKEN)", "pass"):
+        await test_the_registry_takes_the_token_as_a_password_or_a_bearer_token()

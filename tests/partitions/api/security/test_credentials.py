@@ -12,9 +12,11 @@ from metadata.cluster.records import ScramCredential
 from metadata.cluster.scram_credentials import NOBODY, ScramMechanism, credential
 from partitions import wire
 from partitions.api import ControllerReply, ItemOutcome, registry
+from partitions.api.security.credentials import _require_may_change
 from partitions.errors import ErrorCode
 from partitions.security import ANONYMOUS, Principal
 from partitions.wire import ApiKey
+from tests.mutants import caught
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
 
@@ -124,3 +126,10 @@ def test_without_acls_only_super_users_and_open_listeners_change_others(sender, 
         client.send(key, 0, request)
         assert {item["user"] for call in services.calls for item in call[1]["items"]} == allowed
         services.calls.clear()
+
+
+@pytest.mark.guard
+def test_a_mutant_lets_a_user_change_the_passwords_of_others():
+    alice = Principal("User", "alice")
+    with caught(_require_may_change, "principal.name == user and ", ""):
+        test_without_acls_only_super_users_and_open_listeners_change_others(alice, {"alice"})

@@ -24,6 +24,7 @@ from raftlog.addresses import Address
 from raftlog.boundary import watching
 from raftlog.host import Complaints, TrioReactor
 from raftlog.host.tls_context import TlsContext
+from tests.mutants import caught
 from tests.partitions.server.host import test_tls as tls
 
 PATIENCE_S = 20.0
@@ -239,3 +240,21 @@ async def test_names_are_for_a_verified_certificate(monkeypatch, client_auth) ->
     async with serving(Port(tls=BrokerTls(settings).admin, access=access)) as port:
         request = await scrape(port, admin_client_context(settings))
     assert request.hides_names == (client_auth == "none")
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize(
+    "mutant",
+    [
+        (NameAccess.allows, "hmac.compare_digest(token, self.token.encode())", "bool(token)"),
+        (admin.AdminPort._answer, "hides_names=True", "hides_names=False"),
+    ],
+    ids=lambda mutant: mutant[0].__name__,
+)
+async def test_a_mutant_shows_names_to_everybody(monkeypatch, mutant) -> None:
+    async with serving(Port(access=NameAccess(is_restricted=True, token=TOKEN))) as port:
+        monkeypatch.setattr(admin, "is_loopback", lambda host: False)
+        monkeypatch.setenv(broker_metrics.TOKEN_VARIABLE, "wrong")
+        assert (await scrape(port)).hides_names
+        with caught(*mutant):
+            assert (await scrape(port)).hides_names
