@@ -16,7 +16,6 @@ import click
 from cli.records.parsing import Outgoing, RecordFields
 from cli.shared_options import Command, Target, passed_as
 from cli.terminal.output import note
-from metadata.input.text import hint
 from metadata.settings.delays import DELAY_PREFIX
 from partitions.tools.errors import Invalid
 from partitions.tools.words import duration
@@ -109,30 +108,15 @@ def delay_topic_for(
     else:
         delay_topic, _ = run(target, delays.create, topic, DELAY_PREFIX + topic, {}, True)
         note(f"quorate: created the delay topic {delay_topic.name}")
-    delays.require_bound(delay_topic)
-    if delay_topic.max_ms is not None and delay.length_ms > delay_topic.max_ms:
-        raise Invalid(
-            f"a delay of {duration(delay.length_ms)} is longer than delay.max.ms of the "
-            f"delay topic {delay_topic.name}, which is {duration(delay_topic.max_ms)}"
-        )
+    warning = delays.check_delay(delay_topic, delay.length_ms)
     if delay.length_ms < 0:
         ago = duration(-delay.length_ms)
         note(
             f"quorate: warning: --at was {ago} ago, so the records are due at once, unless the "
             "delay topic has a default delay"
         )
-    if delay_topic.target_partitions is None:
-        note(
-            f"quorate: warning: the target {delay_topic.target} is deleted, or hidden from you: to "
-            "see it takes the permission DESCRIBE on the topic"
-        )
-    elif delay_topic.target_partitions != delay_topic.partitions:
-        total = f"--total {delay_topic.target_partitions}"
-        note(
-            f"quorate: warning: {delay_topic.name} has fewer partitions than {delay_topic.target}, "
-            "so a key's delayed records may go to another partition than its other ones; "
-            f"{hint('quorate topic add-partitions', delay_topic.name, options=total)} changes that"
-        )
+    if warning:
+        note(f"quorate: warning: {warning}")
     return delay_topic.name
 
 

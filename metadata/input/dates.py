@@ -22,7 +22,7 @@ EVIDENT_SECONDS: Final = range(10**8, _FIRST_CERTAIN_MS)
 """The years 1973 to 2286 in seconds. Smaller timestamps are more likely counters in test data."""
 _LAST_CERTAIN_MS: Final = 10**13
 _FORMS: Final = (
-    "a time is like 2026-11-28, 2026-11-28T13:30:00 (UTC), 2026-11-28 13:30+02:00, 1h (ago), or "
+    "a time is like 2026-11-28, 2026-11-28 13:30 UTC, 2026-11-28T13:30:00+02:00, 1h ago, or "
     "milliseconds since 1970"
 )
 _MONTHS: Final = (
@@ -49,7 +49,7 @@ def moment_ms(text: str, now_ms: int, zone: tzinfo = UTC) -> int:
     """
     if len(text) > CHARACTERS_MAX:
         raise ValueError(f"the time has more than {CHARACTERS_MAX} characters")
-    text = " ".join(text.split())
+    text = re.sub(r"(?i)\((utc|ago)\)$", r"\1", " ".join(text.split()))  # as help texts have them
     if text.lower() == "now":
         return now_ms
     if text.lower() in _DAYS_AGO:

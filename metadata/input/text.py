@@ -38,13 +38,18 @@ def printable(value: object, keep: str = "") -> str:
     return _UNUSUAL.sub(escaped, text)
 
 
-def printable_json(line: str) -> str:
-    """Escape the unprintable characters in a line of JSON, without changing its value."""
+def printable_json(line: str, keep: str = "") -> str:
+    """Escape the unprintable characters in JSON, except those in `keep`, without changing its
+    value."""
     if line.isprintable():
         return line
     import json
 
-    return _UNUSUAL.sub(lambda x: x[0] if x[0].isprintable() else json.dumps(x[0])[1:-1], line)
+    def escaped(found: re.Match[str]) -> str:
+        each = found[0]
+        return each if each.isprintable() or each in keep else json.dumps(each)[1:-1]
+
+    return _UNUSUAL.sub(escaped, line)
 
 
 def shell_word(value: object) -> str:

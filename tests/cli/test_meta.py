@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import signal
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -204,6 +205,7 @@ class TestHolding:
         assert meta("elect", "--show", "boss").code == ExitCode.FAILED
         inner = " ".join([*QUORATE, "elect", "--show", "boss"])
         assert meta("elect", "--value", "it is me", "boss", "sh", "-c", inner).out == "it is me\n"
+        assert meta("lock", "boss", "sh", "-c", inner).out == f"{socket.gethostname()}\n"
 
 
 def test_changes_are_printed_as_they_come(meta: Meta) -> None:

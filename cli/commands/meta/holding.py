@@ -84,7 +84,8 @@ def lock(
 
     The command gets a fencing token in QUORATE_LOCK_TOKEN. It is higher than the tokens of all
     earlier holders, so the protected resource should refuse lower ones. Without a command, the
-    token is printed, and the lock is held until Ctrl-C.
+    token is printed, and the lock is held until Ctrl-C. The lock's key has this host's name as its
+    value.
 
     If the lock cannot be renewed, the command and all its children get SIGTERM, and then SIGKILL
     before anyone else can acquire the lock. If the lock is deleted, they get SIGKILL at once.
@@ -93,7 +94,9 @@ def lock(
     lock is held until they have exited. After a single Ctrl-C or SIGTERM, that time only begins
     when the command itself has exited.
     """
-    hold(ctx, lambda store: store.lock(name, ttl=ttl), command, output, members)
+    # An election is a lock with a value.
+    host = os.fsencode(socket.gethostname())
+    hold(ctx, lambda store: store.elect(name, host, ttl=ttl), command, output, members)
 
 
 @click.command(

@@ -157,7 +157,8 @@ class Console:
     def _to_login(self, request: Request, reason: str) -> Response:
         if _wants_json(request) or request.method == "POST" or LIVE in request.headers:
             return _json({"error": reason, "status": 401}, 401)
-        return RedirectResponse(self._site.base_path + _login_url(request), 303)
+        has_ended = _cookie(request) in request.cookies
+        return RedirectResponse(self._site.base_path + _login_url(request, has_ended), 303)
 
     # --- responses
 
@@ -211,12 +212,13 @@ def _cookie(request: Request) -> str:
     return f"quorate-{request.scope['server'][1]}"
 
 
-def _login_url(request: Request) -> str:
+def _login_url(request: Request, has_ended: bool = False) -> str:
     """Return the address of the login page, which leads back to a page that the user has opened."""
     query = request.scope["query_string"].decode("latin-1")
     back = request.scope["path"] + (f"?{query}" if query else "")
     is_opened = request.method != "POST" and LIVE not in request.headers
-    return url("/login", next=back if is_opened and back != "/" else None)
+    wanted = back if is_opened and back != "/" else None
+    return url("/login", next=wanted, ended=1 if has_ended else None)
 
 
 def _wants_json(request: Request) -> bool:

@@ -7,6 +7,7 @@ from array import array
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import chain
 from typing import Final
 
 from raftlog.metrics.parsing import MetricSample
@@ -22,6 +23,8 @@ Samples = Mapping[int, Sequence[MetricSample]]
 KEPT_MS: Final = 3_600_000
 SERIES_MAX: Final = 10_000
 IN, OUT, RECORDS, LAG, DISK, MEDIAN, SLOWEST = "in", "out", "records", "lag", "disk", "p50", "p99"
+_GROUP_KNOWN, _BROKER_KNOWN = "group known", "broker known"
+"""A series of these kinds is 1 while its owner's lag or rates are in the metrics."""
 _RATES: Final = {
     f"quorate_{of}{name}_total": kind
     for of in ("", "topic_")
@@ -33,9 +36,12 @@ _LAGS: Final = ("quorate_group_lag", "quorate_share_group_lag")
 _COMMITTED: Final = "quorate_group_committed_offset"
 _END: Final = "kafka_topic_partition_current_offset"
 _COORDINATORS: Final = "quorate_group_coordinators"
+_UNKNOWN: Final = "quorate_group_lags_unknown"
 METRICS: Final = frozenset(
-    [_COORDINATORS, *_RATES, _BUCKET.removesuffix("_bucket"), _SIZE, *_LAGS, _COMMITTED, _END]
-)
+    [*_RATES, _BUCKET.removesuffix("_bucket"), _SIZE, *_LAGS, _COMMITTED, _END]
+) | {_COORDINATORS, _UNKNOWN}
+_Place = tuple[str, str, str]
+"""A group, a topic and a partition."""
 
 
 class MetricHistory:
@@ -49,6 +55,8 @@ class MetricHistory:
         self._is_known: list[bool] = []
         self._series: dict[Key, array[float]] = {}
         self._counters: dict[int, dict[tuple[str, str], float]] = {}
+        self._lagging: set[_Place] = set()
+        """Where a group's lag was not known to be 0 at the last scrape."""
         self._coordinators: dict[float, int] = {}
         """When a scrape last reported each count of active group coordinators, in ms.
 
@@ -60,17 +68,18 @@ class MetricHistory:
         """Append one scrape, which has samples only from the brokers that responded."""
         if self.times_ms and now_ms <= self.times_ms[-1]:  # the clock was set back
             self.times_ms, self._is_known, self._series = [], [], {}
-        values = dict(_gauges(samples))
-        if self._lacks_groups(now_ms, samples):
-            values = {key: math.nan for key in self.keys(LAG) if self._series[key][-1]} | values
+        lags = _lags(samples)
+        if self._lacks_lags(now_ms, samples):
+            lags = dict.fromkeys(self._lagging, math.nan) | lags
+        self._lagging = {place for place, lag in lags.items() if lag}
+        values = dict(_gauges(samples, lags))
         counters = {broker: dict(_counters(own)) for broker, own in samples.items()}
         if self.times_ms:
             values |= self._rates(counters, (now_ms - self.times_ms[-1]) / 1000)
         self._counters = counters
-        # Series without a topic come first and are exempt from the limit, so totals are always
-        # kept.
-        for key in sorted(values.keys() - self._series.keys(), key=lambda key: bool(key[2])):
-            if values[key] and (len(self._series) < SERIES_MAX or not key[2]):
+        # The series of brokers come first and are exempt from the limit, so totals are always kept.
+        for key in sorted(values.keys() - self._series.keys(), key=_rank):
+            if values[key] and (len(self._series) < SERIES_MAX or not _rank(key)):
                 self._series[key] = array("d", bytes(8 * len(self.times_ms)))
         self.times_ms.append(now_ms)
         self._is_known.append(bool(samples))
@@ -82,17 +91,18 @@ class MetricHistory:
             if old and not any(series):
                 del self._series[key]
 
-    def _lacks_groups(self, now_ms: int, samples: Samples) -> bool:
-        """Return whether these metrics lack some consumer groups, because fewer group coordinators
-        are active than at some time in the last hour.
+    def _lacks_lags(self, now_ms: int, samples: Samples) -> bool:
+        """Return whether these metrics lack some lags, because a broker says so, or because fewer
+        group coordinators are active than at some time in the last hour.
 
-        The lag of the missing groups is then unknown, and must not be plotted as 0.
+        A lag that has vanished is then unknown, and must not be plotted as 0.
         """
         every = [each for own in samples.values() for each in own if each.metric == _COORDINATORS]
         active = sum(each.value for each in every if each.labels["state"] == "active")
         recent = {n: ms for n, ms in self._coordinators.items() if now_ms - KEPT_MS <= ms <= now_ms}
         self._coordinators = recent | {active: now_ms}
-        return active < max(self._coordinators)
+        has_unknown = any(x.metric == _UNKNOWN and x.value for own in samples.values() for x in own)
+        return has_unknown or active < max(self._coordinators)
 
     def keys(self, kind: str) -> list[Key]:
         """Return the keys of all time series of one kind, such as `LAG`."""
@@ -115,6 +125,15 @@ class MetricHistory:
             for value, is_known in zip(sums, known, strict=True)
         ]
 
+    def of_owner(
+        self, kind: str, owner: str, wanted: Callable[[str], bool] = lambda topic: True
+    ) -> list[float | None]:
+        """Return the `total` of one group's lag in the wanted topics, or of one broker's rate. It
+        is also None while the metrics did not have this owner."""
+        known = self._series.get((_GROUP_KNOWN if kind == LAG else _BROKER_KNOWN, owner, ""))
+        sums = self.total(kind, lambda name, topic: name == owner and wanted(topic))
+        return [value if known and known[n] else None for n, value in enumerate(sums)]
+
     def _rates(
         self, counters: Mapping[int, Mapping[tuple[str, str], float]], seconds: float
     ) -> dict[Key, float]:
@@ -125,6 +144,7 @@ class MetricHistory:
         rates: dict[Key, float] = {}
         buckets = Counter[float]()
         for broker in counters.keys() & self._counters.keys():
+            rates[_BROKER_KNOWN, str(broker), ""] = 1.0
             for (kind, label), value in counters[broker].items():
                 grown = max(0.0, value - self._counters[broker].get((kind, label), 0.0))
                 if kind == _BUCKET:
@@ -144,31 +164,36 @@ def _counters(samples: Sequence[MetricSample]) -> Iterator[tuple[tuple[str, str]
             yield (_BUCKET, labels["le"]), value
 
 
-def _gauges(samples: Samples) -> Iterator[tuple[Key, float]]:
-    """Yield the disk usage of each broker, and the lag of each group in each topic.
+def _rank(key: Key) -> int:
+    """Order new series by how much a plot needs them. Those of brokers have 0."""
+    return 2 if key[0] == _GROUP_KNOWN else bool(key[2])
 
-    A coordinator without a replica of a partition does not know the lag. It is then computed from
+
+def _lags(samples: Samples) -> dict[_Place, float]:
+    """Return the lag of each group in each partition, which is NaN if it is unknown.
+
+    A coordinator without a replica of a partition may not know the lag. It is then computed from
     the committed offset and the end offset that the partition's leader reports.
     """
-    places: dict[str, dict[tuple[str, str, str], float]] = {
-        m: {} for m in (*_LAGS, _COMMITTED, _END)
-    }
+    found: dict[str, dict[_Place, float]] = {metric: {} for metric in (*_LAGS, _COMMITTED, _END)}
+    for metric, labels, value in chain.from_iterable(samples.values()):
+        if metric in found:
+            found[metric][labels.get("group", ""), labels["topic"], labels["partition"]] = value
+    lags = {}
+    for (group, topic, partition), committed in found[_COMMITTED].items():
+        end = found[_END].get(("", topic, partition))
+        lags[group, topic, partition] = math.nan if end is None else max(0.0, end - committed)
+    return lags | found[_LAGS[0]] | found[_LAGS[1]]
+
+
+def _gauges(samples: Samples, lags: Mapping[_Place, float]) -> Iterator[tuple[Key, float]]:
+    """Yield the disk usage of each broker, and the lag of each group in each topic."""
     for broker, own in samples.items():
-        for metric, labels, value in own:
-            if metric == _SIZE:
-                yield (DISK, str(broker), ""), value
-            elif metric in places:
-                places[metric][labels.get("group", ""), labels["topic"], labels["partition"]] = (
-                    value
-                )
-    ends = places[_END]
-    lags = {
-        place: max(0.0, ends.get(("", place[1], place[2]), 0.0) - committed)
-        for place, committed in places[_COMMITTED].items()
-    }
+        yield from (((DISK, str(broker), ""), x.value) for x in own if x.metric == _SIZE)
     sums: dict[Key, float] = {}
-    for (group, topic, _), lag in (lags | places[_LAGS[0]] | places[_LAGS[1]]).items():
+    for (group, topic, _), lag in lags.items():
         sums[LAG, group, topic] = sums.get((LAG, group, topic), 0.0) + lag
+        sums[_GROUP_KNOWN, group, ""] = 1.0
     yield from sums.items()
 
 

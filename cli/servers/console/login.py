@@ -42,6 +42,7 @@ async def form(visit: Visit) -> Data:
         "has_link": bool(logins.access_token),
         "mechanism": logins.mechanism,
         "takes_token": logins.mechanism == TOKENS or bool(logins.access_token),
+        "has_ended": visit.flag("ended"),
     }
     if sign_on is None:
         return data

@@ -200,26 +200,37 @@ class Visit:
             for broker, own in latest.items()
         }
 
-    async def lag_plot(self, group: str | None = None) -> Plot:
-        """Plot the lag of one group, or the sum of all groups, as far as the user may see them."""
+    async def lag_plot(self, group: str | None = None, topic: str | None = None) -> Plot:
+        """Plot the lag of one group, perhaps in one topic, or the sum of all groups, as far as the
+        user may see them."""
         await self.site.scrape(self.account, await self.health())
         topics, past = await self.topics(), self.site.metrics.history
         groups = await self.groups() if past.keys(history.LAG) else frozenset()
-        wanted = groups if group is None else groups & {group}
-        lag = past.total(history.LAG, lambda name, topic: name in wanted and topic in topics)
-        return self.plot("Lag", "records", {"all groups" if group is None else "lag": lag})
 
-    def plot(self, title: str, unit: str, lines: Mapping[str, Sequence[float | None]]) -> Plot:
-        """Build a plot from series of the metric history, with a note if metrics are missing."""
-        metrics, note = self.site.metrics, ""
+        def is_wanted(name: str, own: str) -> bool:
+            return name in groups and own in topics and topic in (None, own)
+
+        if group is None:
+            return self.plot("Lag", "records", {"all groups": past.total(history.LAG, is_wanted)})
+        lag = past.of_owner(history.LAG, group, partial(is_wanted, group))
+        note = "The metrics have no lag of this group now." if lag and lag[-1] is None else ""
+        return self.plot("Lag", "records", {"lag": lag}, note)
+
+    def plot(
+        self, title: str, unit: str, lines: Mapping[str, Sequence[float | None]], note: str = ""
+    ) -> Plot:
+        """Build a plot from series of the metric history. If metrics are missing, the reason
+        replaces `note`."""
+        metrics = self.site.metrics
         if not metrics.has_ports:
             note = "Plots need the metrics of quorate's admin ports, and none is known."
         elif metrics.problems:
             permissions = self.known_health.permissions if self.known_health else ()
-            shown = (
-                metrics.problems[:3] if AclOperation.DESCRIBE in permissions else ["some brokers"]
-            )
-            note = f"No metrics from {', '.join(shown)}."
+            named = ", ".join(metrics.problems[:3])
+            if len(metrics.problems) > 3:
+                named += f" and {len(metrics.problems) - 3} more"
+            shown = named if AclOperation.DESCRIBE in permissions else "some brokers"
+            note = f"No metrics from {shown}."
         elif metrics.has_pseudonyms:
             note = (
                 "Figures of single topics and groups are missing: the console needs the brokers' "

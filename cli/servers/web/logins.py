@@ -7,6 +7,7 @@ repeated after every minute of use, so that a changed or deleted password stops 
 from __future__ import annotations
 
 import hmac
+import math
 import secrets
 from base64 import b64decode
 from collections.abc import Callable
@@ -160,13 +161,21 @@ class Logins:
             if self.access_token:
                 raise LoginRefused(_NEEDS_TOKEN)
             raise LoginRefused("Log in with the name and the password of your Kafka user.")
-        return await self.log_in(name, password)
+        return await self._with_password(name, password)
 
     async def log_in(self, name: str, password: str) -> WebUser:
         """Authenticate a user to the brokers. With OAUTHBEARER, `password` is the token.
 
         Raises LoginRefused for wrong credentials, and ClientError if no broker responds.
         """
+        began_s = self.anonymous.network.now_s()
+        user = await self._with_password(name, password)
+        if user.checked_s < began_s:  # It is cached, and the password may have changed since.
+            user.checked_s = -math.inf
+            await self.check(user)
+        return user
+
+    async def _with_password(self, name: str, password: str) -> WebUser:
         return await self._logged_in(
             self.mechanism, "" if self.mechanism == TOKENS else name, password
         )

@@ -25,8 +25,9 @@ from partitions.client.configs import ConfigOwnerType
 from partitions.errors import ErrorCode
 from partitions.tools.admin.connecting import doing
 from partitions.tools.admin.topic_partitions import require_not_hidden, why_unlisted
-from partitions.tools.errors import AlreadyExists, Denied, Failed, NotFound
+from partitions.tools.errors import AlreadyExists, Denied, Failed, Invalid, NotFound
 from partitions.tools.notices import note
+from partitions.tools.words import duration
 
 TOPICS_PER_REQUEST: Final = 500
 LEADERS: Final = "the leaders of its partitions"
@@ -35,6 +36,10 @@ respond. This is the phrase that names them."""
 _SCANS_AT_ONCE: Final = 8
 """Each scan of a partition holds a page of records."""
 _SIZE_LIMIT: Final = "max.message.bytes"
+_OFFSET_MAX: Final = 2**63 - 1
+
+DuePlace = tuple[int, str, int, int]
+"""A record's due time, delay topic, partition and offset, which order the waiting records."""
 
 
 class DelayTopic(NamedTuple):
@@ -288,6 +293,30 @@ def require_bound(delay_topic: DelayTopic) -> None:
         )
 
 
+def check_delay(delay_topic: DelayTopic, length_ms: int) -> str | None:
+    """Fail unless a record with this delay can wait in the delay topic, and then arrive. Return a
+    warning if its partition may not be that of its key's other records."""
+    require_bound(delay_topic)
+    if delay_topic.max_ms is not None and length_ms > delay_topic.max_ms:
+        raise Invalid(
+            f"a delay of {duration(length_ms)} is longer than delay.max.ms of the "
+            f"delay topic {delay_topic.name}, which is {duration(delay_topic.max_ms)}"
+        )
+    if delay_topic.target_partitions is None:
+        return (
+            f"the target {delay_topic.target} is deleted, or hidden from you: to see it takes the "
+            "permission DESCRIBE on the topic"
+        )
+    if delay_topic.target_partitions != delay_topic.partitions:
+        total = f"--total {delay_topic.target_partitions}"
+        return (
+            f"{delay_topic.name} has fewer partitions than {delay_topic.target}, "
+            "so a key's delayed records may go to another partition than its other ones; "
+            f"{hint('quorate topic add-partitions', delay_topic.name, options=total)} changes that"
+        )
+    return None
+
+
 async def states(client: Client, delay_topic: DelayTopic) -> list[DelayStateRow]:
     """Ask the leaders how many records in each partition of `delay_topic` are waiting, are overdue,
     or were refused by the topic that they are delivered to."""
@@ -329,11 +358,11 @@ async def scan(
     partition: int,
     take: Callable[[list[DelayedRecord]], bool],
     page_records: int = delays.PAGE_RECORDS,
+    after: tuple[int, int] = (-1, -1),
 ) -> None:
     """Call `take` with the records that wait in one partition of a delay topic, up to
     `page_records` at a time and in the order in which they are due. Stop when `take` returns
-    False."""
-    after = (-1, -1)
+    False. `after` is the due time and the offset after which to begin."""
     while True:
         page = await delays.describe(client, delay_topic, partition, page_records, after)
         records = [
@@ -349,10 +378,14 @@ async def scan(
 
 
 async def next_due(
-    client: Client, partitions: Iterable[tuple[str, int]], limit: int, key: bytes | None = None
+    client: Client,
+    partitions: Iterable[tuple[str, int]],
+    limit: int,
+    key: bytes | None = None,
+    after: DuePlace | None = None,
 ) -> list[DelayedRecord]:
     """Return the `limit` records that are due first in these partitions of delay topics. With
-    `key`, consider only the records that have this key."""
+    `key`, consider only the records that have this key, and with `after` the later ones."""
     found: list[DelayedRecord] = []
     lock = threading.Lock()
 
@@ -363,8 +396,16 @@ async def next_due(
             # Pages come in due order, so stop once a page reaches the last record that is kept.
             return not (page and len(found) == limit and page[-1][:4] >= found[-1][:4])
 
+    def start_of(partition: tuple[str, int]) -> tuple[int, int]:
+        if after is None:
+            return -1, -1
+        due_ms, own, offset = after[0], after[1:3], after[3]
+        if partition == own:
+            return due_ms, offset
+        return due_ms if partition < own else due_ms - 1, _OFFSET_MAX
+
     size = min(limit, delays.PAGE_RECORDS) if key is None else delays.PAGE_RECORDS
-    scans = {each: scan(client, *each, take, size) for each in dict.fromkeys(partitions)}
+    scans = {x: scan(client, *x, take, size, start_of(x)) for x in dict.fromkeys(partitions)}
     results(await client.gather(scans, at_once=_SCANS_AT_ONCE, until_error=True))
     return found
 

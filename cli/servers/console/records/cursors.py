@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import hashlib
 import zlib
+from collections.abc import Mapping
 from typing import Annotated, Final, NamedTuple
 
 import msgspec
@@ -20,7 +21,13 @@ _BYTES_MAX: Final = 8 * 1024 * 1024
 _Number = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
 _Window = Annotated[int, msgspec.Meta(ge=1, le=2**62)]
 _DECODER: Final = msgspec.json.Decoder(
-    tuple[int, dict[int, tuple[_Number, _Number, _Window]], frozenset[int]]
+    tuple[
+        int,
+        dict[int, tuple[_Number, _Number, _Window]],
+        frozenset[int],
+        Annotated[int, msgspec.Meta(ge=0, lt=10**13)],
+        dict[int, tuple[_Number, _Number]],
+    ]
 )
 
 
@@ -33,6 +40,10 @@ class Cursor(NamedTuple):
     spans: dict[int, ScanSpan]
     unknown: frozenset[int] = frozenset()
     """The partitions whose range is not known yet, because ListOffsets has failed so far."""
+    began_ms: int = 0
+    """Times such as `15m` count back from here, in all of the search's requests."""
+    whole: Mapping[int, tuple[int, int]] = {}
+    """The range of all offsets that the search covers in each partition, read or not."""
 
 
 def encode(cursor: Cursor, kept: dict[str, str]) -> str:
@@ -52,7 +63,7 @@ def decode(text: str, kept: dict[str, str]) -> Cursor | None:
     """Decode a cursor, or return None if the text is invalid or was evicted from `kept`."""
     try:
         packed = base64.urlsafe_b64decode(kept.get(text, "") if text.startswith(_NAMED) else text)
-        total, spans, unknown = _DECODER.decode(zlib.decompressobj().decompress(packed, _BYTES_MAX))
+        fields = _DECODER.decode(zlib.decompressobj().decompress(packed, _BYTES_MAX))
     except (ValueError, zlib.error, msgspec.DecodeError):
         return None
-    return Cursor(total, {number: ScanSpan(*span) for number, span in spans.items()}, unknown)
+    return Cursor(fields[0], {n: ScanSpan(*span) for n, span in fields[1].items()}, *fields[2:])

@@ -13,7 +13,7 @@ from cli.records import readable
 from cli.servers.console.records.chunks import RecordField
 from cli.servers.console.records.schemas import by_schema
 from cli.servers.console.visit import Visit
-from metadata.input.text import LAYOUT, printable
+from metadata.input.text import LAYOUT, printable, printable_json
 
 VIEWS: Final = ("auto", "text", "json", "hex")
 SHOWN_BYTES: Final = 128 * 1024
@@ -73,7 +73,7 @@ def plain(field: RecordField, view: str = "auto", most: int = SHOWN_BYTES) -> Sh
     wants_json = view == "json" or (view == "auto" and data.lstrip().startswith((b"{", b"[")))
     if wants_json and text is not None and not is_cut and (indented := _indented(data)):
         laid_out = readable.without_needless_escapes(indented.decode())
-        return Shown("JSON", printable(laid_out, LAYOUT), field.size)
+        return Shown("JSON", printable_json(laid_out, LAYOUT), field.size)
     note = None
     if view == "json":
         note = "It is too large to be indented." if is_cut else "It is not JSON."

@@ -13,10 +13,12 @@ import trio
 
 from cli.records.partitioners import PARTITIONERS, Fit, best_fit
 from cli.servers.console.records.chunks import FoundRecord, SearchCriteria
-from cli.servers.console.records.scan import RecordScan, ScanSpan
+from cli.servers.console.records.scan import PARTITIONS_AT_ONCE, RecordScan, ScanSpan
 from cli.servers.console.routes import ViewRefused
+from partitions.client import Client
 from partitions.records import Record
 from partitions.records.unpacking import PartitionRecords
+from partitions.tools.admin import delays
 
 SEARCH_S: Final = 5.0
 MakeScan = Callable[[Mapping[int, ScanSpan], SearchCriteria], RecordScan]
@@ -44,9 +46,32 @@ class Placed(NamedTuple):
     remark: str
 
 
+class Waiting(NamedTuple):
+    """The partitions in which records with some key wait in delay topics."""
+
+    partitions: frozenset[int] = frozenset()
+    is_complete: bool = True
+
+
+async def waiting(client: Client, delay_topics: Iterable[delays.DelayTopic], key: bytes) -> Waiting:
+    """Search delay topics for waiting records with this key. Cancelled ones do not count."""
+    found: set[int] = set()
+
+    async def search(partition: tuple[str, int]) -> None:
+        if await delays.next_due(client, [partition], 1, key):
+            found.add(partition[1])
+
+    is_complete = False
+    with trio.move_on_after(SEARCH_S):
+        searches = {each: search(each) for each in delays.partitions_in(delay_topics)}
+        is_complete = not any((await client.gather(searches, at_once=PARTITIONS_AT_ONCE)).values())
+    return Waiting(frozenset(found), is_complete)
+
+
 async def place(
     key: bytes,
     count: int,
+    delayed: Waiting,
     spans: Mapping[int, ScanSpan],
     scan: MakeScan,
     recent: Iterable[FoundRecord],
@@ -54,7 +79,7 @@ async def place(
     is_compacted: bool,
 ) -> Placed:
     """Choose the partition for a new record with this key: the partition that already has records
-    with the key.
+    with the key, or will get those that are `delayed`.
 
     For a new key, use the partitioner that best explains where the sample records in `recent` are.
     `count` is the topic's number of partitions, and `spans` has the offset range of each readable
@@ -62,7 +87,7 @@ async def place(
     compacted topic that no partitioner fits.
     """
     fit, hashed = await trio.to_thread.run_sync(_hashed, key, count, recent)
-    holders: list[int] = []
+    holders = list(delayed.partitions)
     searched = 0
     with trio.move_on_after(SEARCH_S):
         # Time may run out, so the partitions that the known partitioners choose are searched first.
@@ -87,9 +112,8 @@ async def place(
             "of this compacted topic. Choose a partition or a partitioner.",
             409,
         )
-    found = (
-        "The key is new" if searched == count else "Not all records could be searched for the key"
-    )
+    is_new = searched == count and delayed.is_complete
+    found = "The key is new" if is_new else "Not all records could be searched for the key"
     return Placed(hashed[fit.name], f"{found}, so {fit.name} has placed it.")
 
 

@@ -7,6 +7,8 @@ from enum import IntEnum
 from functools import partial
 from typing import Final
 
+import msgspec
+
 from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
 from cli.servers.console.views import forms
 from cli.servers.console.visit import Visit
@@ -23,7 +25,7 @@ from metadata.cluster.scram_credentials import ITERATIONS_USUAL, ScramMechanism
 from partitions.tools.errors import Denied
 from partitions.tools.security import acls, quotas, users
 from partitions.tools.security.collector import ignored_groups
-from partitions.tools.security.typed_acls import EVERYBODY, typed_acl, typed_name
+from partitions.tools.security.typed_acls import EVERYBODY, typed_acl
 from partitions.tools.words import counted
 
 DEFAULT: Final = "(default)"
@@ -58,7 +60,7 @@ async def list_users(visit: Visit) -> Data:
 @routes.action("/users")
 async def create_user(visit: Visit) -> Done:
     """Create a user with credentials for both SCRAM mechanisms."""
-    name = typed_name(forms.required(visit, "name", "the user a name"), "user")
+    name = forms.new_name(visit, "name", "user")
     password = forms.required(visit, "password", "a password")
     if name in await users.credentials(visit.client):
         raise ViewRefused(f"User {name} already exists.", 409)
@@ -178,6 +180,11 @@ async def list_quotas(visit: Visit) -> Data:
 
 
 def _entity(visit: Visit) -> quotas.QuotaOwner:
+    if owner := visit.text("owner"):  # of a row, whose name may even be "(default)"
+        try:
+            return msgspec.json.decode(owner, type=quotas.QuotaOwner)
+        except msgspec.DecodeError:
+            raise ViewRefused("The form names no quota. Reload the page.", 400) from None
     names = [visit.text(kind) for kind in quotas.KINDS]
     if not any(names):
         raise ViewRefused(f"Give a user, a client id or an address, or {DEFAULT} for one.", 400)

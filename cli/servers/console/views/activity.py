@@ -16,11 +16,14 @@ from partitions.client import Client, topics, transactions
 from partitions.client.transactions import OPEN, DescribedTransaction
 from partitions.tools.admin.connecting import silent
 from partitions.tools.admin.reassignments import progress
+from partitions.tools.admin.reassignments.moving import pending_operations
 
 PARTITIONS_SHOWN: Final = 100
 RATE_S: Final = 5.0
 """To compute how fast a reassignment copies data, its progress is compared with an earlier sample
 that is at least this many seconds old, if there is one."""
+RATE_MAX_S: Final = 60.0
+"""An older sample says nothing about the present rate."""
 
 routes = ConsoleRoutes()
 _samples: Final = WeakKeyDictionary[
@@ -39,12 +42,13 @@ async def open_transactions(visit: Visit) -> Data:
         return None if each.started_ms is None else max(0, now_ms - each.started_ms)
 
     page = visit.paged(
-        forms.searched(visit, found, lambda each: each.transactional_id),
+        forms.searched(visit, found, _names),
         keys={"open_ms": open_ms, "partition_count": lambda each: len(each.partitions)},
     )
     rows = [
         {
             "transactional_id": each.transactional_id,
+            "identity": _identity(each),
             "state": each.state,
             "producer_id": str(each.producer_id),
             "coordinator": each.coordinator,
@@ -56,6 +60,15 @@ async def open_transactions(visit: Visit) -> Data:
         for each in page.rows
     ]
     return {"transactions": forms.with_rows(page, rows), "missing": missing}
+
+
+def _names(transaction: DescribedTransaction) -> str:
+    return " ".join([transaction.transactional_id, *{x.topic for x in transaction.partitions}])
+
+
+def _identity(transaction: DescribedTransaction) -> str:
+    """Return what tells a transaction from the others of its transactional id."""
+    return f"{transaction.producer_id} {transaction.producer_epoch} {transaction.started_ms}"
 
 
 async def _listed(
@@ -76,8 +89,10 @@ async def abort(visit: Visit, name: str) -> Done:
     if not isinstance(found, DescribedTransaction):
         for error in found.values():
             raise error
+    ended = f"this transaction of {name} has already ended"
     if not isinstance(found, DescribedTransaction) or found.state != transactions.ONGOING:
-        raise ViewRefused(f"{name} no longer has a transaction to abort.", 409)
+        raise ViewRefused(f"Nothing was changed: {ended}.", 409)
+    forms.require_shown(visit, _identity(found), f"{ended}, and another one is open")
     await transactions.fence_producer(visit.client, found)
     return Done(f"The transaction of {name} is aborted.", url("/transactions"))
 
@@ -101,10 +116,14 @@ async def reassignments(visit: Visit) -> Data:
     }
     now = await visit.shared(("copied", *adding), partial(progress.sample, visit.client, adding))
     older, newer = _samples.get(visit.user, (None, None))
-    if newer is None or now.at_s - newer.at_s >= RATE_S:
+    if newer is None or now.at_s - newer.at_s > RATE_MAX_S:
+        older, newer = None, now
+    elif now.at_s - newer.at_s >= RATE_S:
         older, newer = newer, now
     _samples[visit.user] = older, newer
-    rows = [_move(partition, moving[partition], older or newer, now) for partition in partitions]
+    operations = await visit.shared(("operations",), partial(pending_operations, visit.client))
+    problems = {(each.topic, each.partition): each.problem for each in operations}
+    rows = [_move(x, moving[x], older or newer, now, problems.get(x) or None) for x in partitions]
     return {"reassignments": visit.paged(rows, keys={"progress": _share_copied}), "hidden": hidden}
 
 
@@ -118,6 +137,7 @@ def _move(
     part: wire.list_partition_reassignments.OngoingPartitionReassignment,
     before: progress.MoveSample,
     now: progress.MoveSample,
+    problem: str | None,
 ) -> Data:
     pace = progress.pace(before if partition in before.left else None, now, [partition])
     return {
@@ -129,5 +149,6 @@ def _move(
         "bytes_copied": now.copied.get(partition),
         "bytes_left": now.left.get(partition),
         "bytes_per_s": pace.bytes_per_s if partition in now.left else None,
-        "seconds_left": pace.seconds_left if partition in now.left else None,
+        "seconds_left": pace.seconds_left if partition in now.left and not problem else None,
+        "problem": problem,
     }

@@ -87,10 +87,11 @@ async def _plots(visit: Visit, broker: str) -> list[Plot]:
     await visit.site.scrape(visit.account, await visit.health())
 
     def own(kind: str) -> list[float | None]:
-        return visit.site.metrics.history.total(kind, lambda owner, _: owner == broker)
+        return visit.site.metrics.history.of_owner(kind, broker)
 
     flow = {"in": own(history.IN), "out": own(history.OUT)}
-    stored = {"stored": [value or None for value in own(history.DISK)]}
+    sizes = visit.site.metrics.history.total(history.DISK, lambda owner, _: owner == broker)
+    stored = {"stored": [value or None for value in sizes]}
     return [
         visit.plot("Throughput", plots.BYTES_PER_SECOND, flow),
         visit.plot("Disk", plots.BYTES, stored),

@@ -7,7 +7,7 @@ from typing import Final
 
 from cli.servers.console.routes import ConsoleRoutes, Data, ViewRefused
 from cli.servers.console.views import forms
-from cli.servers.console.views.topics import partitions_of, summary
+from cli.servers.console.views.topics import heading
 from cli.servers.console.visit import Visit
 from metadata.cluster.acls import AclOperation
 from metadata.input.partition_names import shortened
@@ -29,8 +29,7 @@ async def of_cluster(visit: Visit) -> Data:
 @routes.page("/topics/{topic}/clients", "topic_clients.html")
 async def of_topic(visit: Visit, topic: str) -> Data:
     """List the clients that write or read a topic, its busiest writer first."""
-    parts = await partitions_of(visit, topic)
-    return {"topic": topic, "summary": summary(parts), **await _listed(visit, topic)}
+    return {**await heading(visit, topic), **await _listed(visit, topic)}
 
 
 async def _listed(visit: Visit, topic: str | None) -> Data:

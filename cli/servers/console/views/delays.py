@@ -5,14 +5,20 @@ A delay topic holds each record until it is due, and then delivers it to its tar
 
 from __future__ import annotations
 
+import math
+import re
 from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
+import trio
+
+from cli.servers.console import paging
+from cli.servers.console.cache import FRESH_S
 from cli.servers.console.records import decoding
 from cli.servers.console.records.chunks import RecordField
 from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
-from cli.servers.console.views.topics import partitions_of, summary
+from cli.servers.console.views.topics import heading, id_of, partitions_of, require_same_topic
 from cli.servers.console.visit import Visit
 from partitions.client import ClientError
 from partitions.client.delays import cancel as cancel_offsets
@@ -23,8 +29,10 @@ from partitions.tools.words import counted
 
 DELAY_TOPICS_S: Final = 5.0
 """The list of delay topics is cached this long, since it needs the settings of all topics."""
-LISTED: Final = 200
-"""How many of the records that are due next are fetched, and then split into pages."""
+KEY_SEARCH_S: Final = 20.0
+"""A search for a key may have to read all waiting records, and gives up after this time."""
+KEY_AGE_S: Final = 10.0
+"""Its result is cached this long."""
 REFUSED_LISTED: Final = 50
 SHOWN_BYTES: Final = 1024
 
@@ -43,8 +51,8 @@ async def _search(visit: Visit) -> delays.DelayTopicSearch:
 @routes.page("/topics/{topic}/delayed", "topic_delayed.html")
 async def delayed(visit: Visit, topic: str) -> Data:
     """Show the delay topics of a topic, with the records that are due next and the rejected
-    ones."""
-    parts = await partitions_of(visit, topic)
+    ones. The result's `next` is the parameter `after` of the next page."""
+    about = await heading(visit, topic)
     delay_topics, totals, keeping = [], [], []
     found = delays.belonging_to(await all_delay_topics(visit), topic)
     for delay_topic in found:
@@ -56,24 +64,53 @@ async def delayed(visit: Visit, topic: str) -> Data:
             {"delay_topic": delay_topic.name, "target": delay_topic.target, **totals[-1]}
         )
         keeping += [(delay_topic.name, row["partition"]) for row in rows if row["refused"]]
-    records, may_read = await visit.shared(("waiting", *found), partial(_next, visit, found))
+    key, after = visit.text("key").encode() or None, _after(visit)
+    records, may_read = await visit.shared(
+        ("waiting", key, after, *found),
+        partial(_next, visit, found, key, after),
+        KEY_AGE_S if key else FRESH_S,
+    )
+    page = records[: paging.ROWS]
     refused = await visit.shared(("refused", *keeping), partial(_kept, visit, keeping, may_read))
     return {
-        "topic": topic,
-        "summary": summary(parts),
+        **about,
+        "topic_ids": {each.name: await id_of(visit, each.name) for each in found},
         "rooms": delay_topics,
         "missing": [gap] if (gap := (await _search(visit)).gap) else [],
         "totals": delays.totals(totals),
-        "records": visit.paged(records),
+        "records": page,
+        "next": _place(page[-1]) if len(records) > len(page) else None,
         "may_read": may_read,
         "refused": refused,
     }
 
 
-async def _next(visit: Visit, delay_topics: list[delays.DelayTopic]) -> tuple[list[Data], bool]:
-    """Return the records that are due next, and whether the user may read them."""
+def _place(row: Data) -> str:
+    return "{due_ms}:{delay_topic}:{partition}:{offset}".format_map(row)
+
+
+def _after(visit: Visit) -> delays.DuePlace | None:
+    if not (text := visit.text("after")):
+        return None
+    if not (found := re.fullmatch(r"([0-9]{1,18}):([^:]+):([0-9]{1,9}):([0-9]{1,18})", text)):
+        raise ViewRefused("This address names no place in the list of waiting records.", 400)
+    return int(found[1]), found[2], int(found[3]), int(found[4])
+
+
+async def _next(
+    visit: Visit,
+    delay_topics: list[delays.DelayTopic],
+    key: bytes | None,
+    after: delays.DuePlace | None,
+) -> tuple[list[Data], bool]:
+    """Return a page of waiting records and the one after it, and whether the user may read them."""
+    partitions = delays.partitions_in(delay_topics)
     try:
-        found = await delays.next_due(visit.client, delays.partitions_in(delay_topics), LISTED)
+        with trio.fail_after(KEY_SEARCH_S if key else math.inf):
+            found = await delays.next_due(visit.client, partitions, paging.ROWS + 1, key, after)
+    except trio.TooSlowError:
+        text = "Too many records wait to search them here: use `quorate delay list --key`."
+        raise ViewRefused(text, 504) from None
     except ClientError as error:
         if error.code is not ErrorCode.TOPIC_AUTHORIZATION_FAILED:
             raise
@@ -179,6 +216,7 @@ async def drop(visit: Visit, topic: str) -> Done:
 async def _named_record(visit: Visit) -> tuple[str, int, int]:
     """Return the delay topic, the partition and the offset in the form."""
     delay_topic, offset = visit.text("delay_topic"), visit.number("offset", -1)
+    await require_same_topic(visit, delay_topic)
     partition = visit.number("partition", -1, high=len(await partitions_of(visit, delay_topic)) - 1)
     if min(partition, offset) < 0:
         raise ViewRefused("Give the partition and the offset of the record.", 400)

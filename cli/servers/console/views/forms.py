@@ -14,6 +14,7 @@ from cli.servers.console.routes import Data, ViewRefused
 from cli.servers.console.visit import Visit
 from metadata.input.dates import moment_ms
 from metadata.input.units import duration_ms
+from partitions.tools.security.typed_acls import typed_name
 
 T = TypeVar("T")
 
@@ -61,6 +62,21 @@ def required(visit: Visit, name: str, what: str) -> str:
     return given
 
 
+def new_name(visit: Visit, field: str, of: str) -> str:
+    """Return the name that a form gives to something new, without any spaces pasted around it."""
+    return typed_name(visit.text(field), of)
+
+
+def require_shown(visit: Visit, current: str, change: str) -> None:
+    """Refuse a form that was opened for another object of the same name.
+
+    Its field `shown` identifies the object that its page has shown, and `current` the one that the
+    action would now get. `change` tells the user what has happened in between.
+    """
+    if visit.text("shown") != current:
+        raise ViewRefused(f"Nothing was changed: {change}. Reload the page.", 409)
+
+
 def whole(text: str, what: str, low: int, high: int) -> int:
     """Parse an integer from `low` to `high`, which may contain commas, or raise ViewRefused."""
     try:
@@ -80,16 +96,31 @@ def duration(text: str) -> int:
         raise ViewRefused(f"{text[:80]!r} is not a duration: {error}.", 400) from None
 
 
-def moment(visit: Visit, text: str) -> int:
+def moment(visit: Visit, text: str, now_ms: int | None = None) -> int:
     """Parse a time in the syntax of the command line, and return milliseconds since 1970.
 
-    The form's field `zone` names the time zone in which the page shows times.
+    The form's field `zone` names the time zone in which the page shows times. A time such as `1h`
+    counts back from `now_ms`, by default from now.
     """
     zone = _zone(visit.text("zone"))
     try:
-        return moment_ms(text, visit.client.network.wall_ms(), zone)
+        return moment_ms(text, now_ms or visit.client.network.wall_ms(), zone)
     except ValueError as error:
         raise ViewRefused(f"{text[:80]!r} is not a time: {error}.", 400) from None
+
+
+def local_times(visit: Visit, *fields: str) -> dict[str, int]:
+    """Return those times in these fields whose meaning depends on the zone, in ms by field.
+
+    A page that is shown in another zone than they were typed in writes them anew.
+    """
+    now_ms, found = visit.client.network.wall_ms(), {}
+    for field in fields:
+        text = visit.text(field)
+        with suppress(ValueError):
+            if moment_ms(text, now_ms) != moment_ms(text, now_ms, timezone(timedelta(hours=-1))):
+                found[field] = moment(visit, text)
+    return found
 
 
 def _zone(text: str) -> tzinfo:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+import msgspec
+
 from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
 from cli.servers.console.views import forms, lags
 from cli.servers.console.visit import Visit
@@ -13,6 +15,7 @@ from partitions.client.groups import descriptions
 from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.resets import Goal
 from partitions.errors import ErrorCode
+from partitions.records.dead_letters import REPLAY_GROUP
 from partitions.tools.admin import group_resets, groups
 from partitions.tools.admin.group_rows import ResetRow
 from partitions.tools.admin.share_counts import LOCKED, REDELIVERED
@@ -20,6 +23,8 @@ from partitions.tools.admin.topic_partitions import PartitionSelection
 from partitions.tools.errors import ClusterUnavailable, Denied, Failed, TimedOut
 
 GOALS: Final = ("earliest", "latest", "time", "offset", "shift")
+_Move = tuple[str, int, int | None, int]
+"""A topic, a partition, and a group's old and new offset there."""
 
 routes = ConsoleRoutes()
 
@@ -58,7 +63,7 @@ def _head(document: Data) -> Data:
     return head | {
         "members": len(document["members"]),
         "topics": sorted({row["topic"] for row in document["offsets"]}),
-        "failures": document["failures"][:10],
+        "is_journal": document["group"].startswith(REPLAY_GROUP),
     }
 
 
@@ -115,15 +120,19 @@ async def preview(visit: Visit, group: str) -> Data:
                 raise
             raise ViewRefused(f"The offsets cannot be reset: {error.reason}.", 400) from None
     shifts = [each for each in map(_change, rows) if each is not None]
-    fields = {name: visit.text(name) for name in ("to", "topic", "partitions")}
     return {
         "group": head,
         "moves": visit.paged(rows, keys={"change": _change}),
-        "fields": fields | {"at": str(goal.number)},  # "1h" would be another time later
+        "fields": {"moves": msgspec.json.encode(list(map(_move, rows))).decode()},
+        "local_times": forms.local_times(visit, "at") if goal.kind == "time" else {},
         "uncommitted": len(rows) - len(shifts),
         "again": -sum(each for each in shifts if each < 0),
         "skipped": sum(each for each in shifts if each > 0),
     }
+
+
+def _move(row: ResetRow) -> _Move:
+    return row["topic"], row["partition"], row["old"], row["new"]
 
 
 def _change(row: ResetRow) -> int | None:
@@ -132,10 +141,21 @@ def _change(row: ResetRow) -> int | None:
 
 @routes.action("/groups/{group}/reset", confirm="group")
 async def reset(visit: Visit, group: str) -> Done:
-    """Move the offsets of a group without members."""
-    forms.required(visit, "to", "the position to reset the offsets to")
-    chosen, goal = _selection(visit), _goal(visit)
-    rows = await group_resets.reset(visit.client, group, chosen, goal, True, whole_topics=True)
+    """Move the offsets of a group without members, exactly as the preview has shown."""
+    try:
+        shown = msgspec.json.decode(visit.text("moves"), type=set[_Move])
+    except msgspec.DecodeError:
+        shown = set()
+    if not shown:
+        raise ViewRefused("Nothing was changed. A reset needs a dry run first.", 400)
+    plan = {TopicPartition(topic, number): Goal("offset", new) for topic, number, _, new in shown}
+    for row in await group_resets.reset(visit.client, group, [], plan, False):
+        if _move(row) not in shown:
+            change = row["remark"] or "the group's offset has changed"
+            where = f"partition {row['partition']} of {row['topic']}"
+            text = f"Nothing was changed: in {where}, {change}. Repeat the dry run."
+            raise ViewRefused(text, 409)
+    rows = await group_resets.reset(visit.client, group, [], plan, True)
     if failed := [row for row in rows if row["error"]]:
         first = failed[0]
         raise ViewRefused(

@@ -12,6 +12,7 @@ from partitions.client import Client, ClientError
 from partitions.client.groups import descriptions
 from partitions.client.groups.descriptions import DescribedGroup, GroupProtocol, ListedGroupSummary
 from partitions.client.groups.progress import GroupProgress, progress_of_all
+from partitions.records.dead_letters import REPLAY_GROUP
 from partitions.tools.admin import groups
 from partitions.tools.admin.connecting import told
 
@@ -65,6 +66,7 @@ def _row(
         "group": listed.group,
         "state": listed.state,
         "type": listed.type,
+        "is_journal": listed.group.startswith(REPLAY_GROUP),
         "members": len(group.members) if isinstance(group, DescribedGroup) else None,
         "topics": sorted(by_topic),
         "lag": own.lag if isinstance(own, GroupProgress) else None,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 from typing import Final
+from weakref import WeakKeyDictionary
 
 import trio
 
@@ -16,13 +17,19 @@ from cli.servers.console.views import forms, records
 from cli.servers.console.views.delays import all_delay_topics
 from cli.servers.console.views.groups import share_counts
 from cli.servers.console.visit import Visit
+from cli.servers.web.logins import WebUser
 from metadata.input.text import printable
 from partitions.client import ClientError, results
 from partitions.tools.admin.connecting import told
 from partitions.tools.admin.queues import dead_letters
 from partitions.tools.admin.queues.journal import unsent_dead_letters
 from partitions.tools.admin.queues.lookup import ShareQueue, all_queues, gaps, hides_settings
-from partitions.tools.admin.queues.replay import Replay, ReplayOutcome
+from partitions.tools.admin.queues.replay import (
+    Replay,
+    ReplayOutcome,
+    Stayed,
+    require_dead_letter_topic,
+)
 from partitions.tools.admin.queues.stats import stats
 from partitions.tools.admin.share_counts import LOCKED
 from partitions.tools.admin.topic_partitions import require_not_hidden
@@ -51,6 +58,8 @@ STEPS_MAX: Final = 20
 been replayed, which may be scattered between replayed ones."""
 
 routes = ConsoleRoutes()
+_stayed: Final = WeakKeyDictionary[WebUser, dict[str, list[Stayed]]]()
+"""What each user's last replay could not send, by dead-letter topic."""
 
 
 async def _queues(visit: Visit) -> dict[str, ShareQueue]:
@@ -92,7 +101,18 @@ async def _stats(visit: Visit, queue: ShareQueue, counted_bytes: int) -> Data:
     if backoff is None and (pausing := await _in_backoff(visit, queue)):
         backoff = min(free, sum(pausing))
     counted = {"locked": locked, "backoff": backoff, "waiting": free - (backoff or 0)}
-    return {**row} | counted | {"problem": None}
+    others = [each.name for each in await _sharing(visit, queue) if each != queue]
+    return {**row} | counted | {"shares_dead_letters_with": others, "problem": None}
+
+
+async def _sharing(visit: Visit, queue: ShareQueue) -> list[ShareQueue]:
+    """Return all queues with this one's dead-letter topic. They count and replay it together."""
+    queues = (await _queues(visit)).values() if queue.dead_letter_topic else ()
+    return [each for each in queues if each.dead_letter_topic == queue.dead_letter_topic]
+
+
+async def _destinations(visit: Visit, queue: ShareQueue) -> list[str]:
+    return sorted({each.topic for each in await _sharing(visit, queue)})
 
 
 async def _in_backoff(visit: Visit, queue: ShareQueue) -> list[int]:
@@ -184,18 +204,19 @@ async def one(visit: Visit, queue: str) -> Data:
     rows, problems = (
         await _dead_letters(visit, found.dead_letter_topic) if found.dead_letter_topic else ([], [])
     )
-    others = (await _queues(visit)).values()
+    stayed = _stayed.get(visit.user, {}).get(found.dead_letter_topic or "", [])
+    reasons = {(each.partition, each.offset): each.reason for each in stayed}
+    rows = [{**x, "stayed": reasons.pop((x["partition"], x["offset"]), None)} for x in rows]
     return {
         "queue": await _stats(visit, found, COUNTED_BYTES),
         "dead_letter_topic": found.dead_letter_topic,
-        "destinations": sorted(
-            {each.topic for each in others if each.dead_letter_topic == found.dead_letter_topic}
-        ),
+        "destinations": await _destinations(visit, found),
+        "older_stayed": list(dict.fromkeys(reasons.values())),
         "dead_letters": ordered(rows, visit.text("sort")),
         "problems": problems
         if found.dead_letter_topic
         else ["their topic is missing, or hidden from you"],
-        "lag": await visit.lag_plot(found.group),
+        "lag": await visit.lag_plot(found.group, found.topic),
     }
 
 
@@ -207,7 +228,12 @@ async def replay(visit: Visit, queue: str) -> Done:
     def has_time(outcome: ReplayOutcome) -> bool:
         return trio.current_time() < deadline
 
-    outcome = await Replay(visit.client, await _queue(visit, queue), goes_on=has_time).run()
+    visit.account.forget()
+    found = await _queue(visit, queue)
+    topic = require_dead_letter_topic(found)
+    forms.require_shown(visit, topic, f"the dead letters of {queue} now go to {topic}")
+    outcome = await Replay(visit.client, found, goes_on=has_time).run()
+    _stayed.setdefault(visit.user, {})[topic] = outcome.reasons
     sentences = list(outcome.sentences(named=3))
     if not outcome.is_complete:
         sentences.append(

@@ -21,7 +21,7 @@ from cli.servers.console.records.cursors import Cursor
 from cli.servers.console.records.scan import RecordScan, ScanSpan
 from cli.servers.console.routes import ConsoleRoutes, Data, ViewRefused
 from cli.servers.console.views import forms
-from cli.servers.console.views.topics import leader_of, partitions_of, summary
+from cli.servers.console.views.topics import heading, leader_of, partitions_of
 from cli.servers.console.visit import Visit
 from cli.servers.web.logins import WebUser
 from partitions import wire
@@ -71,6 +71,8 @@ class RecordSearch:
         self.limit = visit.number("room", visit.number("limit", LIMIT, 1, LIMIT_MAX), 1, LIMIT_MAX)
         """How many records this request should find. If earlier requests of the search have partly
         filled the page, the query parameter `room` gives the number still missing."""
+        self.given = _given_cursor(visit)
+        self.began_ms = self.given.began_ms if self.given else visit.client.network.wall_ms()
         self.decoder = schemas.TopicDecoder(topic)
         self._fields = [text for text in visit.texts("field") if text.strip()]
         texts, regex = map(visit.text, FILTERS), visit.flag("regex")
@@ -81,14 +83,15 @@ class RecordSearch:
         until = visit.text("until").strip()
         if until and self.start == "live":
             raise ViewRefused("A live tail has no end: leave the end time empty.", 400)
+        since = visit.text("at").strip() if self.start == "time" else None
+        times = TimeRange(
+            None if since is None else forms.moment(visit, since, self.began_ms),
+            forms.moment(visit, until, self.began_ms) if until else None,
+        )
+        if times.until_ms is not None and (times.since_ms or 0) > times.until_ms:
+            raise ViewRefused("The start is after Until.", 400)
         self.wanted = SearchCriteria(
-            wanted,
-            visit.flag("aborted"),
-            backward=self.start == "newest",
-            times=TimeRange(
-                forms.moment(visit, visit.text("at").strip()) if self.start == "time" else None,
-                forms.moment(visit, until) if until else None,
-            ),
+            wanted, visit.flag("aborted"), backward=self.start == "newest", times=times
         )
         self.failures: dict[int, ClientError] = {}
         self.firsts: dict[int, int] = {}
@@ -146,17 +149,14 @@ class RecordSearch:
         The ranges come from the query parameter `cursor`, if the search is being continued. Offsets
         that retention has deleted in the meantime are left out.
         """
-        cursor: Cursor | None = Cursor(0, {}, frozenset([*self.ends, *self.failures]))
-        if text := self.visit.text("cursor"):
-            cursor = cursors.decode(text, _cursors.get(self.visit.user, {}))
-        if cursor is None:
-            raise ViewRefused("This search has expired. Start it again.", 410)
+        cursor = self.given or Cursor(0, {}, frozenset([*self.ends, *self.failures]))
         # Partitions without a span get their first one, failed partitions keep theirs for a later
         # step, and all other spans are clamped to the offsets that exist now.
         lows = await self._lows([number for number in self.ends if number in cursor.unknown])
         highs = await self._highs(list(lows))
         spans = {number: ScanSpan(lows[number], high) for number, high in highs.items()}
         total = cursor.total + sum(span.size for span in spans.values())
+        whole = {**cursor.whole, **{n: (span.low, span.high) for n, span in spans.items()}}
         spans |= {n: span for n, span in cursor.spans.items() if n in self.failures}
         for number in sorted(self.ends.keys() - cursor.unknown):
             span = cursor.spans.get(number)
@@ -165,7 +165,8 @@ class RecordSearch:
             if span is not None:
                 low, high = max(span.low, self.firsts[number]), min(span.high, self._end(number))
                 spans[number] = ScanSpan(low, high, span.window)
-        return Cursor(total, spans, cursor.unknown.intersection(self.failures))
+        unknown = cursor.unknown.intersection(self.failures)
+        return Cursor(total, spans, unknown, self.began_ms, whole)
 
     async def _lows(self, numbers: list[int]) -> dict[int, int]:
         at = self.visit.text("at").strip()
@@ -212,8 +213,7 @@ class RecordSearch:
         The result is cached, so that a user's browser tabs that run the same search at the same
         position fetch only once.
         """
-        asked = [self.visit.text(name) for name in (*FILTERS, "regex", "aborted", "until", "zone")]
-        asked.append(self.visit.text("at"))
+        asked = [*map(self.visit.text, (*FILTERS, "regex", "aborted")), self.wanted.times]
         key = ("step", self.topic, self.start, self.limit, *asked, *self._fields, *spans.items())
         return await self.visit.shared(key, partial(self._step, spans))
 
@@ -243,6 +243,14 @@ class Step(NamedTuple):
     """The schema registry's error, if it kept records from being decoded for the filter."""
 
 
+def _given_cursor(visit: Visit) -> Cursor | None:
+    if not (text := visit.text("cursor")):
+        return None
+    if (cursor := cursors.decode(text, _cursors.get(visit.user, {}))) is None:
+        raise ViewRefused("This search has expired. Start it again.", 410)
+    return cursor
+
+
 def _offsets(found: Mapping[int, Offset]) -> dict[int, int]:
     return {number: each.offset for number, each in found.items()}
 
@@ -270,7 +278,7 @@ async def listing(visit: Visit, topic: str) -> Data:
     The browser passes the result's `cursor` in its next request to continue the search. It is None
     when the search is complete.
     """
-    about = {"topic": topic, "summary": summary(await partitions_of(visit, topic))}
+    about = await heading(visit, topic)
     with forms.beside_form(about):
         return {**about, **await _listing(visit, topic)}
 
@@ -279,7 +287,7 @@ async def _listing(visit: Visit, topic: str) -> Data:
     view = forms.choice(visit, "view", decoding.VIEWS)
     search = RecordSearch(visit, topic)
     await search.look(visit.text("partition").strip())
-    total, spans, unknown = await search.cursor()
+    total, spans, unknown, began_ms, whole = await search.cursor()
     is_live, passed = search.start == "live", 0
     if is_live and search.wanted.filter.is_empty:  # it stays live on a topic of any speed
         recent = {n: ScanSpan(max(x.low, x.high - search.limit), x.high) for n, x in spans.items()}
@@ -288,8 +296,15 @@ async def _listing(visit: Visit, topic: str) -> Data:
     failures = search.failures | scan.failures
     _refuse_without_permission(topic, failures)
     spans = {n: span for n, span in (spans | scan.spans).items() if span.size or is_live}
-    kept, left = _cursors.setdefault(visit.user, {}), Cursor(total, spans, unknown)
+    if is_live:  # It covers what it has read so far.
+        starts = search.firsts | {number: low for number, (low, _) in whole.items()}
+        whole = {n: (starts[n], span.low) for n, span in spans.items() if n in starts}
+    kept, left = _cursors.setdefault(visit.user, {}), Cursor(total, spans, unknown, began_ms, whole)
+    covered = {number: ScanSpan(*span) for number, span in whole.items()}
+    to_download = Cursor(total, covered, frozenset() if is_live else unknown, began_ms)
     return {
+        "local_times": forms.local_times(visit, "until", *["at"] * (search.start == "time")),
+        "download_cursor": cursors.encode(to_download, kept),
         "start": search.start,
         "limit": search.limit,
         "is_filtered": search.wanted.is_filtered,
@@ -315,7 +330,7 @@ def _problems(reasons: Mapping[int, str]) -> list[str]:
         f"Records of partition {numbers[0]}"
         + (f" and {len(numbers) - 1:,} more" if len(numbers) > 1 else "")
         + f" are missing: {reason}."
-        for reason, numbers in list(by_reason.items())[:10]
+        for reason, numbers in by_reason.items()
     ]
 
 
@@ -433,6 +448,7 @@ def attachment(name: str) -> dict[str, str]:
 async def download(visit: Visit, topic: str) -> Response:
     """Download all matches of a search as JSON lines, untruncated, by partition and offset.
 
+    With the `download_cursor` of a search's page as `cursor`, it has no record that came later.
     Each parameter `range`, such as `0:5-9`, limits the download to these offsets of a partition.
     With `decode`, records are decoded by their schemas.
     """
@@ -450,6 +466,10 @@ async def download(visit: Visit, topic: str) -> Response:
     for number, error in search.failures.items():
         if not ranges or number in ranges:
             raise error
+    for number, span in (ranges or (search.given.spans if search.given else {})).items():
+        if span.size and span.low < search.firsts.get(number, 0):
+            text = f"Records of partition {number} were deleted since this search. Search again."
+            raise ViewRefused(text, 410)
     wanted = search.wanted._replace(whole=True, backward=False)
     scan = search.scan(spans, wanted, visit.account.writer)  # it outlasts elections
     decoder = search.decoder if visit.flag("decode") else None
@@ -458,7 +478,8 @@ async def download(visit: Visit, topic: str) -> Response:
         if (found := await scan.next_records()) is None:
             return None
         text = await trio.to_thread.run_sync(_lines, topic, found, decoder)
-        if search.decoder.failure is not None:  # Matches may be missing.
+        # Matches may be missing. Without a registry, though, the search has not decoded either.
+        if search.decoder.failure is not None and visit.target.registry.named:
             raise search.decoder.failure
         return text
 

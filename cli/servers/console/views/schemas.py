@@ -6,6 +6,7 @@ import difflib
 from collections.abc import Callable
 from functools import partial
 from http import HTTPStatus
+from textwrap import shorten
 from typing import Final, TypeVar
 
 import msgspec
@@ -34,6 +35,8 @@ LISTED_S: Final = 10.0
 COMPARED_LINES_MAX: Final = 3000
 """Longer schemas are not compared, because a diff can take quadratic time."""
 VERSIONS_SHOWN: Final = 200
+REASONS_SHOWN: Final = 5
+REASON_CHARACTERS: Final = 400
 _SIGNS: Final = {"+": "added", "-": "removed", " ": "same", "@": "gap"}
 
 routes = ConsoleRoutes()
@@ -89,6 +92,7 @@ def _version(subject: str, wanted: int, against: int, client: RegistryClient) ->
     return {
         "subject": subject,
         "versions": numbers[-VERSIONS_SHOWN:],
+        "version_count": len(numbers),
         "version": entry.version,
         "id": entry.id,
         "type": entry.type,
@@ -127,9 +131,17 @@ def _differences(old: str, new: str) -> list[tuple[str, str]] | None:
 @routes.action("/schemas", when_down=True)
 async def create(visit: Visit) -> Done:
     """Create a subject by registering its first version."""
-    subject = forms.required(visit, "subject", "the subject a name").strip()
+    subject = forms.new_name(visit, "subject", "subject")
     new = SchemaEntry(_text(visit), forms.choice(visit, "type", TYPES))
-    return await _ask(visit, partial(_register, subject, new))
+    return await _ask(visit, partial(_create, subject, new))
+
+
+def _create(subject: str, new: SchemaEntry, client: RegistryClient) -> Done:
+    try:
+        client.versions(subject)
+    except NotFound:
+        return _register(subject, new, client)
+    raise ViewRefused(f"Subject {subject} already exists. Its page takes a new version.", 409)
 
 
 @routes.action("/schemas/{subject}/versions", when_down=True)
@@ -173,10 +185,11 @@ def _require_compatible(client: RegistryClient, subject: str, new: SchemaEntry) 
             raise
         return
     if not verdict.is_compatible:
-        reasons = reasons_in(verdict.messages or [])[:5]
-        raise ViewRefused(
-            "The schema is not compatible.".join(["It is not compatible.", *reasons])[:2000], 409
-        )
+        reasons = reasons_in(verdict.messages or [])
+        told = [shorten(each, REASON_CHARACTERS).rstrip(".") for each in reasons[:REASONS_SHOWN]]
+        if len(reasons) > REASONS_SHOWN:
+            told.append(f"and {len(reasons) - REASONS_SHOWN:,} more")
+        raise ViewRefused(f"It is not compatible: {'; '.join(told) or 'no reason is given'}.", 409)
 
 
 def _register(subject: str, new: SchemaEntry, client: RegistryClient) -> Done:

@@ -22,10 +22,14 @@ from cli.servers.console.views import forms
 from cli.servers.console.views.records import RecordSearch
 from cli.servers.console.views.topics import partitions_of
 from cli.servers.console.visit import Visit
+from metadata.input.text import hint
 from partitions.client import TopicPartition
+from partitions.delays.times import DELIVER_AFTER, DELIVER_AT, due_ms
 from partitions.records import Record
+from partitions.tools.admin import delays
 from partitions.tools.admin.subjects import follow
 from partitions.tools.admin.topics import is_compacted
+from partitions.tools.words import duration
 
 ENCODINGS: Final[Mapping[str, Callable[[str], bytes]]] = {
     "text": lambda text: text.replace("\r\n", "\n").encode(),  # forms have CRLF
@@ -49,15 +53,15 @@ routes = ConsoleRoutes()
 
 @routes.action("/topics/{topic}/records")
 async def send(visit: Visit, topic: str) -> Done:
-    """Send one record. An empty key is null, and so is the value of a `tombstone`."""
-    count = len(await partitions_of(visit, topic))
+    """Send one record. An empty key is null, and so is the value of a `tombstone`. A record with
+    the header of a delay goes to the topic's delay topic."""
+    await partitions_of(visit, topic)
     headers = tuple((name, text.encode()) for name, text in forms.pairs(visit, "headers"))
-    partitioner = forms.choice(visit, "partitioner", (AUTO, *PARTITIONERS))
+    destination, of_delay = await _destination(visit, topic, headers)
     # A delay topic's records must be like its target's.
     model, may_ask = await follow(visit.client, topic)
     search = await _look(visit, model if model in await visit.topics() else topic)
-    spans = {n: ScanSpan(search.firsts[n], end) for n, end in search.ends.items() if n < count}
-    recent = await search.scan(spans, SearchCriteria(RecordFilter(), backward=True)).step(
+    recent = await search.scan(_spans(search), SearchCriteria(RecordFilter(), backward=True)).step(
         RECENT, RECENT_S, {}
     )
     fields: dict[str, schemas.FormField] = {}
@@ -69,24 +73,82 @@ async def send(visit: Visit, topic: str) -> Done:
     if key == b"" and not fields["key"].headers:
         key = None
     value = fields["value"].data if "value" in fields else None
-    remarks = [remark for each in fields.values() for remark in each.remarks]
+    remarks = [*of_delay, *[remark for each in fields.values() for remark in each.remarks]]
     headers += tuple(header for each in fields.values() for header in each.headers)
+    count = len(await partitions_of(visit, destination))
+    partitioner = forms.choice(visit, "partitioner", (AUTO, *PARTITIONERS))
     if given := visit.text("partition").strip():
         number = forms.whole(given, "The partition", 0, count - 1)
-    elif key is None or count == 1:
+    elif key is None or count == len(await partitions_of(visit, search.topic)) == 1:
         number = random.randrange(count)
     elif partitioner == AUTO:
         compacts = may_ask and await is_compacted(visit.client, model)
-        number, remark = await placing.place(
-            key, count, spans, search.scan, recent, is_compacted=compacts
-        )
+        number, remark = await _placed(visit, search, destination, key, recent, compacts)
         remarks.append(remark)
     else:
         number = await trio.to_thread.run_sync(PARTITIONERS[partitioner], key) % count
+    if number >= count:
+        raise ViewRefused(
+            f"Nothing was sent: this key belongs in partition {number} of {model}, which the delay "
+            f"topic {destination} lacks. Add partitions to it.",
+            409,
+        )
     one = Record(key=key, value=value, headers=headers)
-    offset = await sending.send(visit.client, TopicPartition(topic, number), [one])
+    offset = await sending.send(visit.client, TopicPartition(destination, number), [one])
     text = " ".join([f"The record is at offset {offset} of partition {number}.", *remarks])
-    return Done(text, url("/topics/{}/records", topic))
+    return Done(text, url("/topics/{}/delayed" if of_delay else "/topics/{}/records", topic))
+
+
+async def _destination(
+    visit: Visit, topic: str, headers: Sequence[tuple[str, bytes]]
+) -> tuple[str, list[str]]:
+    """Return the topic to which a record with these headers is sent, and sentences on its delay.
+
+    As with `quorate produce --delay`, a delayed record goes to the topic's delay topic.
+    """
+    if not (names := [name for name, _ in headers if name in (DELIVER_AT, DELIVER_AFTER)]):
+        return topic, []
+    now_ms = visit.client.network.wall_ms()
+    try:
+        length_ms = due_ms(headers, now_ms) - now_ms
+    except ValueError as error:
+        raise ViewRefused(f"Nothing was sent: {error}.", 400) from None
+    if not (found := await delays.delay_topics_of(visit.client, topic)):
+        raise ViewRefused(
+            f"Nothing was sent: {topic} has no delay topic that you may see, so {names[0]} would "
+            f"delay nothing. {hint('quorate delay create', topic)} creates one.",
+            409,
+        )
+    warning = delays.check_delay(found[0], length_ms)
+    when = f"in {duration(length_ms)}" if length_ms > 0 else "at once"
+    remarks = [f"It is in {found[0].name}, and due {when}."]
+    return found[0].name, [*remarks, f"Warning: {warning}."] if warning else remarks
+
+
+async def _placed(
+    visit: Visit,
+    search: RecordSearch,
+    destination: str,
+    key: bytes,
+    recent: Sequence[FoundRecord],
+    compacts: bool,
+) -> placing.Placed:
+    """Find the key's partition in the topic of `search`, or in a delay topic that leads there."""
+    known = (await delays.search(visit.client, [search.topic, destination])).found
+    names, delayed = {search.topic}, placing.Waiting()
+    while more := {x.name for x in known if x.target in names and not x.is_orphan} - names:
+        names |= more
+    if delay_topics := [each for each in known if each.name in names]:
+        delayed = await placing.waiting(visit.client, delay_topics, key)
+        search = await _look(visit, search.topic)  # A record may have been delivered meanwhile.
+    count = len(await partitions_of(visit, search.topic))
+    return await placing.place(
+        key, count, delayed, _spans(search), search.scan, recent, is_compacted=compacts
+    )
+
+
+def _spans(search: RecordSearch) -> dict[int, ScanSpan]:
+    return {number: ScanSpan(search.firsts[number], end) for number, end in search.ends.items()}
 
 
 async def _look(visit: Visit, topic: str) -> RecordSearch:

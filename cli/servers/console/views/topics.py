@@ -61,7 +61,7 @@ class Usage(NamedTuple):
 async def partitions_of(visit: Visit, topic: str) -> list[Partition]:
     """Return a topic's partitions in order. Raises ViewRefused if it is missing or not
     permitted."""
-    metadata = await visit.shared(("topic", topic), partial(visit.client.metadata, [topic]))
+    metadata = await _metadata(visit, topic)
     code = metadata.topics[0].error_code if metadata.topics else 0
     if code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
         raise ViewRefused(f"You may not describe the topic {topic}.", 403)
@@ -71,6 +71,29 @@ async def partitions_of(visit: Visit, topic: str) -> list[Partition]:
         raise ViewRefused(f"There is no topic {topic}.", 404)
     parts = (await visit.health()).corrected(topic, metadata.topics[0].partitions)
     return sorted(parts, key=lambda each: each.partition_index)
+
+
+async def heading(visit: Visit, topic: str) -> Data:
+    """Return what the top of each of a topic's pages needs."""
+    parts = await partitions_of(visit, topic)
+    return {"topic": topic, "topic_id": await id_of(visit, topic), "summary": summary(parts)}
+
+
+async def id_of(visit: Visit, topic: str) -> str:
+    """Return the id that tells a topic from earlier and later ones of its name."""
+    return "".join(each.topic_id.hex() for each in (await _metadata(visit, topic)).topics)
+
+
+async def require_same_topic(visit: Visit, topic: str) -> None:
+    """Refuse a form that was opened for an earlier topic of this name."""
+    visit.account.forget()
+    await partitions_of(visit, topic)
+    change = f"the topic {topic} was deleted and created again since this page was opened"
+    forms.require_shown(visit, await id_of(visit, topic), change)
+
+
+async def _metadata(visit: Visit, topic: str) -> wire.metadata.MetadataResponse:
+    return await visit.shared(("topic", topic), partial(visit.client.metadata, [topic]))
 
 
 def leader_of(part: Partition) -> int | None:
@@ -201,8 +224,7 @@ async def partitions(visit: Visit, topic: str) -> Data:
         for partition, part in shown.items()
     ]
     return {
-        "topic": topic,
-        "summary": summary(parts),
+        **await heading(visit, topic),
         "partitions": forms.with_rows(page, rows),
         "plots": _plots(visit, topic),
     }
@@ -234,7 +256,9 @@ async def _page_of_partitions(
 
 def _plots(visit: Visit, topic: str) -> list[Plot]:
     def own(kind: str) -> list[float | None]:
-        return visit.site.metrics.history.total(kind, lambda _, name: name == topic)
+        metrics = visit.site.metrics
+        values = metrics.history.total(kind, lambda _, name: name == topic)
+        return [None if metrics.has_pseudonyms else each for each in values]
 
     flow = {"in": own(history.IN), "out": own(history.OUT)}
     return [
@@ -246,18 +270,17 @@ def _plots(visit: Visit, topic: str) -> list[Plot]:
 @routes.page("/topics/{topic}/groups", "topic_groups.html")
 async def readers(visit: Visit, topic: str) -> Data:
     """List the groups with offsets or members in a topic, which takes a query of every group."""
-    parts = await partitions_of(visit, topic)
+    about = await heading(visit, topic)
     listed, missing = await lags.listed(visit)
     rows = await lags.rows_of_all(visit, listed)
-    names = ("group", "state", "type", "members")
+    names = ("group", "state", "type", "is_journal", "members")
     own = [
         {name: row[name] for name in names} | {"lag": row["lags"][topic]}
         for row in rows
         if topic in row["lags"]
     ]
     return {
-        "topic": topic,
-        "summary": summary(parts),
+        **about,
         "groups": visit.paged(own),
         "missing": missing,
         "unknown": sum(bool(row["problem"]) for row in rows),
@@ -316,13 +339,13 @@ def _partition(
 @routes.page("/topics/{topic}/settings", "topic_settings.html")
 async def settings(visit: Visit, topic: str) -> Data:
     """List a topic's settings: its overrides first, then values from the brokers, then defaults."""
-    parts = await partitions_of(visit, topic)
+    about = await heading(visit, topic)
     rows = await visit.shared(
         ("settings", topic), partial(configs.describe, visit.client, ConfigOwner(TOPIC, topic))
     )
     found = [setting_row(row) for row in forms.searched(visit, rows, lambda row: row["name"])]
     found.sort(key=lambda row: (row["source"] != "topic", row["source"] == "default"))
-    return {"topic": topic, "summary": summary(parts), "settings": ordered_settings(visit, found)}
+    return {**about, "settings": ordered_settings(visit, found)}
 
 
 def ordered_settings(visit: Visit, rows: Sequence[Data]) -> list[Data]:
@@ -352,7 +375,7 @@ def setting_row(row: configs.SettingRow) -> Data:
 @routes.action("/topics")
 async def create(visit: Visit) -> Done:
     """Create a topic. An empty number of partitions or replicas means the cluster's default."""
-    name = forms.required(visit, "name", "the topic a name").strip()
+    name = forms.new_name(visit, "name", "topic")
     count, factor = visit.text("partitions"), visit.text("replication_factor")
     replicas = forms.whole(factor, "The number of replicas", 1, 32767) if factor else -1
     await topics.create(
@@ -392,5 +415,6 @@ async def grow(visit: Visit, topic: str) -> Done:
 @routes.action("/topics/{topic}/delete", confirm="topic")
 async def delete(visit: Visit, topic: str) -> Done:
     """Delete a topic with all its records."""
+    await require_same_topic(visit, topic)
     await topics.delete(visit.client, topic)
     return Done(f"Topic {topic} is deleted.", url("/topics"))

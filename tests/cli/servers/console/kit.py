@@ -86,6 +86,14 @@ class Tab:
         body = urlencode({"token": await self.token(), **fields}, doseq=True)
         return await self.request("POST", path, body, accept="application/json")
 
+    async def shown(self, page: str, action: str) -> dict[str, str]:
+        """The hidden fields of a page's first form whose address ends with `action`."""
+        text = (await self.get(page)).text
+        form = re.search(rf'(?s)method="post" action="[^"]*{action}">.*?</form>', text)
+        assert form, text
+        fields = re.findall(r'type="hidden" name="([^"]*)" value="([^"]*)"', form[0])
+        return {name: html.unescape(value) for name, value in fields}
+
     async def log_in(self, name: str, password: str | None = None) -> Reply:
         """By default with the right password."""
         fields = {"token": self.site.token, "name": name, "password": password or PASSWORDS[name]}

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import html
 import io
+import json
 import re
 from collections import Counter
 from datetime import datetime
@@ -34,6 +36,7 @@ from partitions.client import (
 from partitions.errors import ErrorCode
 from partitions.records import Record
 from partitions.testing.network import SimConnection
+from partitions.tools.security import quotas
 from partitions.wire import ApiKey
 from tests.cli.servers.console.kit import allow, opened
 from tests.cli.servers.console.subjects import MARKUP, begin_transaction, busy_queue, join, write
@@ -116,8 +119,13 @@ async def test_a_topic_from_creation_to_deletion(tab):
     assert await own() == {"segment.bytes": "8388608"}
     assert (await tab.get("/topics/orders/settings?q=segment.bytes")).text.count("this topic") == 1
     await refused(tab, "/topics/orders/delete", confirm="t")
-    await done(tab, "/topics/orders/delete", confirm="orders")
+    former = await tab.shown("/topics/orders", "/delete")
+    await done(tab, "/topics/orders/delete", confirm="orders", **former)
     assert (await tab.get("/topics/orders")).status == 404
+    await done(tab, "/topics", name=" orders\xa0")
+    assert "created again" in await refused(
+        tab, "/topics/orders/delete", confirm="orders", **former
+    )
 
 
 @pytest.mark.parametrize("console", [{"admin.listener": "0.0.0.0:9644"}], indirect=True)
@@ -140,6 +148,7 @@ async def test_a_replica_that_is_behind_and_a_move_that_waits_for_it(console):
     assert "entries behind" in (await console.get("/topics/t")).text
     (move,) = (await console.data("/reassignments"))["reassignments"]["rows"]
     assert (move["adding"], move["bytes_copied"]) == ([lost], 0) and move["bytes_left"] > 1000
+    assert f"broker {lost}" in move["problem"] and move["seconds_left"] is None
     assert f"{lost} joins" in (await console.get("/reassignments?sort=progress")).text
     await topics.create(console.client, "small", 1, 1)
     await topics.reassign(console.client, {TopicPartition("small", 0): [lost]})
@@ -201,6 +210,27 @@ async def test_a_download_that_loses_the_brokers_is_broken_off(tab, monkeypatch)
     monkeypatch.setattr(RecordScan, "_forward", only_the_first)
     reply = await tab.get("/topics/t/download")
     assert (reply.json()["partition"], reply.is_whole) == (0, False)
+
+
+async def test_a_download_has_the_records_of_its_search(tab):
+    async def downloaded(page):
+        link = re.search('id="download-all"[^>]* href="([^"]*)"', page.text)[1]
+        reply = await tab.get(html.unescape(link))
+        assert reply.is_whole
+        return reply.status == 200 and [json.loads(x)["offset"] for x in reply.text.splitlines()]
+
+    await write(tab.client, "t", b"hay", bytes(5) + b"needle", b"needle")
+    await tab.wait(2)
+    search = await tab.get(f"{RECORDS}?start=time&at=20s&until=1s&q=needle")
+    tail = await tab.data(f"{RECORDS}?start=live&q=needle")
+    await write(tab.client, "t", b"needle", b"hay")
+    tail = await tab.get(url(RECORDS, start="live", q="needle", cursor=tail["cursor"]))
+    await write(tab.client, "t", b"needle")
+    await tab.wait(22)
+    assert (await downloaded(search), await downloaded(tail)) == ([1, 2], [3])
+    await topics.trim(tab.client, {TopicPartition("t", 0): 2})
+    assert (await downloaded(search), await downloaded(tail)) == (False, [3])
+    assert "is after Until" in (await tab.get(f"{RECORDS}?start=time&at=1h&until=2h")).text
 
 
 async def test_a_sent_record_is_downloaded_exactly(tab):
@@ -315,11 +345,24 @@ async def test_a_transaction_is_listed_and_aborted(tab):
     (row,) = (await tab.data("/transactions"))["transactions"]["rows"]
     assert (row["state"], row["partitions"]) == ("Ongoing", [{"topic": "t", "partition": 0}])
     assert "holds back 1 offset" in (await tab.get(RECORDS)).text
-    await done(tab, url("/transactions/{}/abort", "a/b"), confirm="a/b")
+    path, former = url("/transactions/{}/abort", "a/b"), await tab.shown("/transactions", "/abort")
+    await done(tab, path, confirm="a/b", **former)
     assert (await tab.data("/transactions"))["transactions"]["rows"] == []
     assert values(await tab.data(RECORDS)) == []
     hidden = (await tab.data(f"{RECORDS}?aborted=1"))["records"]
     assert [each["state"] for each in hidden] == ["abort marker", "aborted"]
+    assert "already ended" in await refused(tab, path, confirm="a/b", **former)
+    await begin_transaction(tab.client, "a/b", "t")
+    assert "another one is open" in await refused(tab, path, confirm="a/b", **former)
+
+
+async def test_a_group_names_the_transaction_that_holds_it_back(tab):
+    await begin_transaction(tab.client, "billing", "t")
+    await offsets.commit(tab.client, "g", {TopicPartition("t", 0): 0})
+    text = " ".join(re.sub("<[^>]*>", "", (await tab.get("/groups/g")).text).split())
+    assert re.search("The transaction of billing, open for .*, holds back partition 0 of t:", text)
+    for words, count in (("billing t", 1), ("u", 0)):
+        assert (await tab.data(url("/transactions", q=words)))["transactions"]["total"] == count
 
 
 @pytest.mark.parametrize(
@@ -329,10 +372,11 @@ async def test_a_transaction_is_listed_and_aborted(tab):
         (b"[" * 40 + b"]" * 40, "auto", "JSON", "[" * 40 + "]" * 40),
         (b"[" * 100_000, "json", "text", "[" * 100_000),
         (b"{a\n\xe2\x80\xae", "auto", "text", "{a\n\\u202e"),
+        ('["\U0010fffd\x85"]'.encode(), "auto", "JSON", '[\n  "\\udbff\\udffd\\u0085"\n]'),
         (b"a\xff", "text", "text", "a\\xff"),
         (b"a\x00", "auto", "hex", f"0000  {'61 00':47}  a."),
     ],
-    ids=range(6),
+    ids=range(7),
 )
 def test_views(data, view, kind, text):
     assert decoding.plain(RecordField(data, len(data)), view)[:2] == (kind, text)
@@ -381,8 +425,34 @@ async def test_partitions_without_a_commit_have_lag_and_are_reset_with_all(tab):
     await offsets.commit(tab.client, "g", {TopicPartition("t", 0): 4})
     assert await offsets_and_lags() == [(4, 1), (None, 5)]
     assert "no commit" in (await tab.get("/groups/g")).text
-    await done(tab, "/groups/g/reset", confirm="g", to="latest")
-    assert await offsets_and_lags() == [(5, 0), (5, 0)]
+    preview = await tab.shown("/groups/g/reset?to=latest", "/reset")
+    await write(tab.client, "t", b"later")
+    await done(tab, "/groups/g/reset", confirm="g", **preview)
+    assert await offsets_and_lags() == [(5, 1), (5, 0)]
+
+
+async def test_a_reset_is_refused_if_its_preview_no_longer_holds(tab):
+    async def reset(fields):
+        return await refused(tab, "/groups/g/reset", confirm="g", **fields)
+
+    place = TopicPartition("t", 0)
+    await write(tab.client, "t", *[b"v"] * 5)
+    await offsets.commit(tab.client, "g", {place: 3})
+    preview = await tab.shown("/groups/g/reset?to=earliest", "/reset")
+    await offsets.commit(tab.client, "g", {place: 4})
+    assert "offset has changed" in await reset(preview)
+    preview = await tab.shown("/groups/g/reset?to=earliest", "/reset")
+    await topics.trim(tab.client, {place: 1})
+    assert "0 is below the first offset" in await reset(preview)
+    assert "dry run first" in await reset({"to": "latest"})
+    assert (await offsets.committed(tab.client, "g"))[place].offset == 4
+
+
+async def test_the_journal_of_replays_is_marked(tab):
+    await offsets.commit(tab.client, "quorate-replay.t", {TopicPartition("t", 0): 0})
+    for path in ("/groups", "/topics/t/groups"):
+        assert "journal of replays" in (await tab.get(path)).text
+    assert (await tab.get("/groups/quorate-replay.t")).text.count("sends those again") == 2
 
 
 async def test_lists_are_sorted_over_all_their_pages(tab, monkeypatch):
@@ -529,7 +599,8 @@ async def test_dead_letters_are_replayed(console):
     assert counts == [2, 1, 1, 1]
     assert [(x["reason"], x["message"]) for x in page["dead_letters"]] == [("rejected", "0:0")]
     assert (await console.data("/groups/jobs"))["offsets"]["rows"][0]["locked"] == 1
-    assert "1 dead letter is" in await done(console, "/queues/jobs/replay", confirm="jobs")
+    form = await console.shown("/queues/jobs", "/replay")
+    assert "1 dead letter is" in await done(console, "/queues/jobs/replay", confirm="jobs", **form)
     (row,) = (await console.data("/queues"))["queues"]["rows"]
     assert (row["waiting"], row["dead"]) == (3, 0)
     again = (await console.data("/topics/jobs/records/0/4"))["record"]
@@ -562,6 +633,15 @@ async def test_users_acls_and_quotas(secure):
     await done(secure, "/quotas/delete", **quota, confirm="producer_byte_rate")
     for name in ("users", "rules", "quotas"):
         assert (await secure.data(f"/{name}"))[name]["rows"] == []
+
+
+async def test_a_quota_of_a_user_called_default_is_not_the_default(tab):
+    for user in ("(default)", ""):
+        owner = quotas.QuotaOwner(user, None, None)
+        await quotas.alter(tab.client, owner, {"producer_byte_rate": 1e6}, validate_only=False)
+    form = await tab.shown("/quotas?q=default", "/delete")
+    await done(tab, "/quotas/delete", confirm="producer_byte_rate", **form)
+    assert [row["user"] for row in (await tab.data("/quotas"))["quotas"]["rows"]] == [""]
 
 
 async def test_a_queue_with_hidden_settings_is_not_called_missing(secure):
@@ -613,8 +693,9 @@ async def test_everything_is_done_as_the_user(secure):
     for path in [*paths, "/topics/secret", "/topics/t/settings", "/users", "/rules", "/quotas"]:
         assert (await admin.get(path)).status == 200  # now it is cached
         assert (await secure.get(path, cached=True)).status == 403, path
+    shown = await secure.shown("/topics/t", "/delete")
     for path in ("/topics", RECORDS, "/topics/t/delete", "/users"):
-        reply = await secure.post(path, name="new", password="x", confirm="t")
+        reply = await secure.post(path, name="new", password="x", confirm="t", **shown)
         assert reply.status == 403, path
 
 

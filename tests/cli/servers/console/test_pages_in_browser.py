@@ -123,9 +123,7 @@ def test_a_record_of_ten_megabytes_is_cut_and_downloaded(dev, browser, client):
     browser.click("#records .offset a")
     browser.wait_for("Only its beginning is shown")
     assert len(browser.text()) < 200_000
-    with urlopen(
-        browser.script("return document.querySelector('#value a[download]').href")
-    ) as file:
+    with urlopen(browser.script("return document.querySelector('#value a.right').href")) as file:
         assert file.read() == value
 
 

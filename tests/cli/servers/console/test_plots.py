@@ -53,6 +53,31 @@ def test_lag_is_known_where_the_coordinator_has_no_replica() -> None:
     assert past.total(history.LAG, everything) == [7]
 
 
+def test_a_lag_that_nobody_knows_is_a_gap() -> None:
+    past, place = MetricHistory(), {"group": "g", "topic": "t", "partition": "0"}
+    lags = [MetricSample("quorate_share_group_lag", place | {"partition": n}, 2) for n in "01"]
+    scrapes = [
+        [],
+        lags,
+        [lags[0], MetricSample("quorate_group_lags_unknown", {}, 1)],
+        [MetricSample("quorate_group_committed_offset", place, 3)],
+        [MetricSample("quorate_group_lag", place, 0)],
+        [],
+    ]
+    for n, samples in enumerate(scrapes):
+        past.add(n, {1: samples})
+    assert past.of_owner(history.LAG, "g") == [None, 4, None, None, 0, None]
+    assert past.total(history.LAG, everything) == [0, 4, None, None, 0, 0]
+    assert past.of_owner(history.LAG, "without a worker") == [None] * 6
+
+
+def test_the_rate_of_a_silent_broker_is_a_gap() -> None:
+    past = MetricHistory()
+    for n, brokers in enumerate([(1, 2), (1, 2), (1,)]):
+        past.add(n * 1000, {broker: [MetricSample(BYTES_IN, {}, n)] for broker in brokers})
+    assert past.of_owner(history.IN, "2") == [None, 1, None]
+
+
 def test_only_an_hour_is_kept() -> None:
     past = MetricHistory()
     past.add(0, {1: [MetricSample("quorate_partitions_size_bytes", {}, 5)]})

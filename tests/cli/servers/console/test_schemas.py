@@ -114,9 +114,12 @@ async def test_subjects_their_differences_and_changes(console, registry):
     assert 'href="/schemas/place?version=1"' in (await console.get("/schemas/t-value")).text
     assert (await console.get("/schemas/other")).status == 404
 
-    verdict = {"is_compatible": False, "messages": ["zip is gone"]}
+    verdict = {"is_compatible": False, "messages": ["zip is gone", "id is new."]}
     known["POST /compatibility/subjects/t-value/versions"] = verdict
-    assert "zip is gone" in (await console.post("/schemas/t-value/check", schema="{}")).text
+    said = (await console.post("/schemas/t-value/check", schema="{}")).json()["error"]
+    assert said == "It is not compatible: zip is gone; id is new."
+    for name, said in (("place ", "already exists"), (" ", "name is missing")):
+        assert said in (await console.post("/schemas", subject=name, schema="{}")).text
     known["POST /subjects/t-value/versions"] = {"id": 10, "version": 2}
     done = (await console.post("/schemas/t-value/versions", schema="{\r\n}")).json()
     assert done["location"] == "/schemas/t-value?version=2"
@@ -131,7 +134,7 @@ async def test_a_delay_topic_has_the_schema_of_its_target(console, registry):
     await done(
         console, "/topics/later/records", value=json.dumps(order), headers="deliver-after=1h"
     )
-    [waiting] = (await console.data("/topics/t/delayed"))["records"]["rows"]
+    [waiting] = (await console.data("/topics/t/delayed"))["records"]
     assert (waiting["value"]["kind"], json.loads(waiting["value"]["text"])) == ("Avro 7", order)
 
 

@@ -51,7 +51,8 @@ async def test_a_login_outlasts_the_brokers_but_not_its_password() -> None:
     broker.settings = {k: v.replace("alice-secret", "new") for k, v in broker.settings.items()}
     broker.start()
     cluster.run(cluster.all_alive())
-    alice.checked_s -= CHECKED_S + 1
+    with pytest.raises(LoginRefused, match="no longer"):
+        await logins.log_in("alice", PASSWORDS["alice"])
     with pytest.raises(LoginRefused, match="no longer"):
         await logins.check(alice)
 
