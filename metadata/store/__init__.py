@@ -12,6 +12,7 @@ A member is a process with a replica of the store.
 - `upgrades` raises the feature level, and `level_marker` records it in the data directory.
 - `snapshots` saves a store as a file, and creates a new store from one. `stale_snapshots` saves a
   member that has no majority.
+- `interval_tree` finds the watched ranges that contain a key.
 - `locks` names the keys of locks and elections.
 - `values`, `errors` and `tls` are the types of the public API, and `arguments` validates what
   programs pass to it.

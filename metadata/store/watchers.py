@@ -10,24 +10,23 @@ woken to report their progress, well before that revision is compacted.
 
 from __future__ import annotations
 
-from bisect import bisect_left
-from collections import Counter, OrderedDict
+from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain
 from typing import Final, NamedTuple
 
 from metadata.store.errors import Compacted, FutureRevision
-from metadata.store.operations import prefix_end
+from metadata.store.interval_tree import IntervalTree
 from metadata.store.state.machine import StoreMachine
 from metadata.store.state.results import Change, ChangeList
 from metadata.store.state.rows import MODIFIED
 
 VERSIONS_AT_ONCE_MAX: Final = 1_000
-"""One call of `Watcher.take` stops at the end of a revision once it has scanned this many key
-versions, counting those outside the watched range too."""
+"""One call of `Watcher.take` stops at the end of a revision once the revisions that it has read
+have this many key versions, counting those outside the watched range too."""
 SCANNED_MAX: Final = 4_000
 """If one batch of log entries writes more key versions than this, the member does not match each
-key against the watchers. It wakes all watchers, and each scans the new revisions for its own
+key against the watchers. It wakes all watchers, and each searches the new revisions for its own
 range."""
 BYTES_AT_ONCE_MAX: Final = 1024 * 1024
 REPORTS: Final = 4
@@ -90,15 +89,9 @@ class Watcher:
         """Return the revision up to which the watcher has read all changes."""
         return self._watchers.seen(self)
 
-    def covers(self, key: bytes) -> bool:
-        """Return whether the key is in the watcher's range."""
-        if self.end is None:
-            return key == self.key
-        return self.key <= key and (not self.end or key < self.end)
-
 
 class StoreWatchers:
-    """All watchers of one member, indexed by their keys, prefixes and ranges."""
+    """All watchers of one member, indexed by their keys and ranges."""
 
     def __init__(self, machine: StoreMachine, history_revisions: int = 10_000) -> None:
         self._kept = history_revisions
@@ -109,12 +102,10 @@ class StoreWatchers:
         self._machine = machine
         self._told = machine.keys.revision
         """Watchers have been woken for all changes up to this revision."""
-        self._of_keys: dict[bytes, dict[Watcher, None]] = {}
-        self._of_prefixes: dict[bytes, dict[Watcher, None]] = {}
-        self._lengths: Counter[int] = Counter()
-        """The number of distinct watched prefixes of each length."""
-        self._of_ranges: dict[bytes, dict[Watcher, None]] = {}
-        """The watchers of ranges that are neither one key nor a prefix, by their first key."""
+        self._of_spans: dict[tuple[bytes, bytes | None], dict[Watcher, None]] = {}
+        """All watchers, by their key and end."""
+        self._ranges = IntervalTree()
+        """The watched spans that are not a single key."""
         self._count = 0
         self._woken: dict[Watcher, None] = {}
         """Watchers that were woken, and have not read all changes yet."""
@@ -130,10 +121,9 @@ class StoreWatchers:
         """Watch a range for changes after revision `after`. `wake` is called when there are changes
         to `take`."""
         watcher = Watcher(self, key, end, after, wake)
-        groups = self._groups(watcher)
-        if groups is self._of_prefixes and key not in groups:
-            self._lengths[len(key)] += 1
-        groups.setdefault(key, {})[watcher] = None
+        if end is not None and (key, end) not in self._of_spans:
+            self._ranges.add((key, end))
+        self._of_spans.setdefault((key, end), {})[watcher] = None
         self._count += 1
         if after < self._told:
             self._woken[watcher] = None
@@ -147,8 +137,7 @@ class StoreWatchers:
 
     def remove(self, watcher: Watcher) -> None:
         """Remove a watcher. It may have been removed before."""
-        groups = self._groups(watcher)
-        same = groups.get(watcher.key, {})
+        same = self._of_spans.get((watcher.key, watcher.end), {})
         if watcher not in same:
             return
         self._woken.pop(watcher, None)
@@ -158,22 +147,12 @@ class StoreWatchers:
         self._count -= 1
         if same:
             return
-        del groups[watcher.key]
-        if groups is self._of_prefixes:
-            self._lengths[len(watcher.key)] -= 1
-            self._lengths += Counter()  # without zeros
-
-    def _groups(self, watcher: Watcher) -> dict[bytes, dict[Watcher, None]]:
-        """Return the index for this kind of watcher: that of keys, of prefixes, or of other
-        ranges."""
-        if watcher.end is None:
-            return self._of_keys
-        is_prefix = watcher.end and watcher.end == prefix_end(watcher.key)
-        return self._of_prefixes if is_prefix else self._of_ranges
+        del self._of_spans[watcher.key, watcher.end]
+        if watcher.end is not None:
+            self._ranges.remove((watcher.key, watcher.end))
 
     def _all(self) -> Iterator[Watcher]:
-        groups = self._of_keys, self._of_prefixes, self._of_ranges
-        return chain.from_iterable([tuple(same) for group in groups for same in group.values()])
+        return chain.from_iterable([tuple(same) for same in self._of_spans.values()])
 
     def applied(self) -> None:
         """Wake the affected watchers after entries were applied or a snapshot was installed."""
@@ -207,18 +186,9 @@ class StoreWatchers:
             watcher.wake()
 
     def _wake(self, names: list[bytes], revision: int) -> None:
-        for name in names:
-            for watcher in tuple(self._of_keys.get(name, ())):
+        for span in chain([(name, None) for name in names], self._ranges.containing(names)):
+            for watcher in tuple(self._of_spans.get(span, ())):
                 self._wake_one(watcher, revision)
-            for length in tuple(self._lengths):
-                for watcher in tuple(self._of_prefixes.get(name[:length], ())):
-                    self._wake_one(watcher, revision)
-        for key, same in tuple(self._of_ranges.items()):
-            at = bisect_left(names, key)  # there may be many watchers and many deleted keys
-            if at < len(names):
-                for watcher in tuple(same):
-                    if watcher.covers(names[at]):
-                        self._wake_one(watcher, revision)
 
     def _wake_one(self, watcher: Watcher, revision: int) -> None:
         if watcher not in self._woken and watcher.next <= revision:
@@ -268,8 +238,20 @@ class StoreWatchers:
                 f"watch from revision {oldest} on",
                 oldest,
             )
-        found, size, first = [], 0, watcher.next
-        for revision in range(watcher.next, keys.revision + 1):
+        found = self._read(watcher) if watcher.next <= keys.revision else []
+        if watcher.next > keys.revision:
+            del self._woken[watcher]
+        else:
+            watcher.wake()
+        return found
+
+    def _read(self, watcher: Watcher) -> list[Changes]:
+        """Read a bounded part of the history for a watcher, and move it on."""
+        keys = self._machine.keys
+        found, size, versions = [], 0, 0
+        for revision in keys.next_changes(watcher.next, watcher.key, watcher.end):
+            if size >= BYTES_AT_ONCE_MAX or versions >= VERSIONS_AT_ONCE_MAX:
+                break
             wanted = revision, watcher.key, watcher.end
             if self._last_read is None or self._last_read[0] != wanted:
                 self._last_read = wanted, keys.changes_in(*wanted)
@@ -277,14 +259,6 @@ class StoreWatchers:
             if changes.size:
                 found.append(Changes(revision, changes))
                 size += changes.size
+            versions += keys.versions_in(revision, revision)
             watcher.next = revision + 1
-            if revision < keys.revision and (
-                size >= BYTES_AT_ONCE_MAX
-                or keys.versions_in(first, revision) >= VERSIONS_AT_ONCE_MAX
-            ):
-                break
-        if watcher.next > keys.revision:
-            del self._woken[watcher]
-        else:
-            watcher.wake()
         return found

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import gc
 from array import array
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -23,6 +23,7 @@ from itertools import chain
 from typing import Any, Final
 
 from metadata.store.errors import Compacted, FutureRevision
+from metadata.store.state.history_index import HistoryIndex
 from metadata.store.state.index import Batch, VersionIndex
 from metadata.store.state.leases import LeaseTable
 from metadata.store.state.packing import (
@@ -86,6 +87,7 @@ class Keyspace:
         self._bytes = 0
         self._versions = Versions()
         """In the order of their writes, so that snapshots are the same on every member."""
+        self._history = HistoryIndex(self._versions)
         self._live = VersionIndex()
         self._gone = VersionIndex()
         self._firsts = array("Q", [1])
@@ -240,6 +242,20 @@ class Keyspace:
         self._finish()
         batches = self._versions.between(self._first_of(revision), self._first_of(revision + 1))
         return [key_of(packed) for batch in batches for packed in batch]
+
+    @only_reads
+    def next_changes(self, first: int, key: bytes, end: bytes | None) -> list[int]:
+        """Return some revisions from `first` on, ascending, between which nothing has changed a
+        range of keys. There is at least one. `first` must have passed `check`."""
+        if first == self.revision:
+            return [first]
+        self._finish()
+        low, high = _names(key, end)
+        found, stop = self._history.search(low, high, self._first_of(first))
+        # The search may have stopped within this revision, so it counts in any case.
+        last = max(first, (self.compacted or 1) + bisect_right(self._firsts, stop - 1) - 1)
+        revisions = {numbers_of(packed)[3] for packed in found}
+        return [*sorted([each for each in revisions if first <= each < last]), last]
 
     @only_reads
     def changes(self, revision: int) -> tuple[Change, ...]:
@@ -424,6 +440,7 @@ class Keyspace:
         del self._firsts[: revision - (self.compacted or 1)]
         self._runs = {later: runs for later, runs in self._runs.items() if later >= revision}
         self.compacted = revision
+        self._history.forget(numbers.stop)
         steps = map(partial(self._compact, numbers.stop), numbers[::STEP_ROWS])
         self._begin(steps, len(numbers))
 
@@ -488,6 +505,7 @@ class Keyspace:
         """Free the memory of the old keyspace that this one replaces, yielding between steps.
         Whatever is not freed yet counts in this keyspace's `bytes_used`."""
         self._bytes = replaced._bytes
+        replaced._history.forget(replaced.written)
         yield from chain(replaced._live.release(), replaced._gone.release())
         for freed in replaced._versions.release():
             self._bytes -= freed
