@@ -22,7 +22,7 @@ from functools import partial, wraps
 from inspect import iscoroutine
 from itertools import filterfalse
 from operator import methodcaller
-from typing import Any, Concatenate, Final, ParamSpec, TypeVar, Unpack
+from typing import Any, Concatenate, Final, ParamSpec, TypeVar, Unpack, cast
 
 from metadata.host import client, on_failure
 from metadata.host import store as on_trio
@@ -32,7 +32,7 @@ from metadata.host.locks import Leadership
 from metadata.host.options import ConnectOptions, OpenOptions, WatchOptions
 from metadata.host.statements import Statement
 from metadata.host.threads import EventReader, HeldBlock, Opener, StoreThread
-from metadata.store.errors import Closed, StoreError
+from metadata.store.errors import Closed, LeaseLost, StoreError
 from metadata.store.values import Event, Key
 
 P = ParamSpec("P")
@@ -171,6 +171,18 @@ def _call(
     return call
 
 
+def _in_caller(
+    method: Callable[Concatenate[on_trio.Store, P], T],
+) -> Callable[Concatenate[Store, P], T]:
+    """Wrap a method that only awaits other methods of its store, and so can run on asyncio."""
+
+    @wraps(method)
+    def call(self: Store, /, *arguments: P.args, **options: P.kwargs) -> T:
+        return method(cast(on_trio.Store, self), *arguments, **options)
+
+    return call
+
+
 async def _shielded(work: SignalSafeFuture[T]) -> T:
     """Wait for work of the store's thread that goes on if the caller is cancelled.
 
@@ -243,6 +255,9 @@ async def _inside(
         yield await _shielded(holding.entered)
     except BaseException as error:
         is_lost = withdraw() and isinstance(error, asyncio.CancelledError)
+        # Tasks whose locks share a lost lease may end their group before this one is cancelled.
+        if isinstance(error, ExceptionGroup) and error.split(LeaseLost)[1] is None:
+            is_lost = True
         with nullcontext() if is_lost else suppress(StoreError):
             await _shielded(holding.leave())
         raise
@@ -287,6 +302,9 @@ class Store:
     put = _call(on_trio.Store.put)
     delete = _call(on_trio.Store.delete)
     txn = _call(on_trio.Store.txn)
+    pages = _in_caller(on_trio.Store.pages)
+    update = _in_caller(on_trio.Store.update)
+    _pause = _call(on_trio.Store._pause)
     compact = _call(on_trio.Store.compact)
     leader = _call(on_trio.Store.leader)
     members = _call(on_trio.Store.members)

@@ -16,11 +16,11 @@ from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager
 from functools import partial, wraps
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, ParamSpec, TypeVar, Unpack
+from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, ParamSpec, TypeVar, Unpack, cast
 
 from metadata.host import client, locks, on_failure
 from metadata.host import store as on_trio
@@ -29,12 +29,14 @@ from metadata.host.leaders import ElectedLeaders
 from metadata.host.leases import Lease
 from metadata.host.locks import Leadership
 from metadata.host.options import ConnectOptions, OpenOptions, ViewOptions, WatchOptions
+from metadata.host.patterns import Pages
 from metadata.host.statements import Statement
 from metadata.host.threads import EventReader, HeldBlock, Opener, StoreThread, ThreadWork
 from metadata.host.views import View
 from metadata.store.arguments import wait_s, wrong_type
 from metadata.store.errors import LeaseLost
-from metadata.store.values import Event, Key
+from metadata.store.operations import Compare
+from metadata.store.values import Event, Key, KeyValues
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -95,6 +97,8 @@ class Held(Generic[T_co]):
         def lease(self: Held[locks.Held]) -> Lease: ...
         @property
         def token(self: Held[locks.Held]) -> int: ...
+        @property
+        def is_owner(self: Held[locks.Held]) -> Compare: ...
         def proclaim(self: Held[Leadership], value: Key) -> None: ...
 
     else:
@@ -155,6 +159,51 @@ def _call(
     @wraps(method)
     def call(self: Store, /, *arguments: P.args, **options: P.kwargs) -> T:
         return _result(self.thread, self.thread.call(method, *arguments, **options))
+
+    return call
+
+
+class _Awaitable:
+    """A blocking store whose methods can be awaited. They block, and never suspend the caller."""
+
+    def __init__(self, store: Store) -> None:
+        self._store = store
+
+    def __getattr__(self, name: str) -> Callable[..., Awaitable[object]]:
+        async def call(*arguments: object, **options: object) -> object:
+            return getattr(self._store, name)(*arguments, **options)
+
+        return call
+
+
+def _run(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Run a coroutine that only awaits an `_Awaitable`, in this thread."""
+    try:
+        coroutine.send(None)
+    except StopIteration as stop:
+        return cast(T, stop.value)
+    raise AssertionError("the coroutine waits for an event loop")
+
+
+def _in_caller(
+    method: Callable[Concatenate[on_trio.Store, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[Store, P], T]:
+    """Wrap a method that only awaits other methods of its store, and so can run in any thread."""
+
+    @wraps(method)
+    def call(self: Store, /, *arguments: P.args, **options: P.kwargs) -> T:
+        return _run(method(cast(on_trio.Store, _Awaitable(self)), *arguments, **options))
+
+    return call
+
+
+def _paged(
+    method: Callable[Concatenate[on_trio.Store, P], Pages],
+) -> Callable[Concatenate[Store, P], Iterator[KeyValues]]:
+    @wraps(method)
+    def call(self: Store, /, *arguments: P.args, **options: P.kwargs) -> Iterator[KeyValues]:
+        pages = method(cast(on_trio.Store, _Awaitable(self)), *arguments, **options)
+        return iter(lambda: _run(pages._next()), None)
 
     return call
 
@@ -237,6 +286,9 @@ class Store:
     put = _call(on_trio.Store.put)
     delete = _call(on_trio.Store.delete)
     txn = _call(on_trio.Store.txn)
+    pages = _paged(on_trio.Store.pages)
+    update = _in_caller(on_trio.Store.update)
+    _pause = _call(on_trio.Store._pause)
     compact = _call(on_trio.Store.compact)
     leader = _call(on_trio.Store.leader)
     members = _call(on_trio.Store.members)

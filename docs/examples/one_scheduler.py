@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import os
 import sys
+from contextlib import suppress
 
 import quorate.store
 from apscheduler.schedulers.asyncio import AsyncIOScheduler
@@ -22,13 +23,11 @@ LOCK_TTL_S = 3
 
 async def report(store: aio.Store, lock: quorate.store.Held) -> None:
     """Write the next report. Its number is in the store, so another process can continue."""
-    last = await store.get("reports")
-    number = int(last.value) + 1 if last else 1
-    # The write only succeeds while our key of the lock exists, so a former holder is fenced.
-    still_mine = quorate.store.created(lock.key) == lock.token
-    written = await store.txn([still_mine], [quorate.store.put("reports", str(number))])
-    if written.succeeded:
-        print(f"report {number} by process {os.getpid()}", flush=True)
+    with suppress(quorate.store.ConditionFailed):  # A former holder is fenced.
+        number = await store.update(
+            "reports", lambda last: str(int(last or 0) + 1), when=[lock.is_owner]
+        )
+        print(f"report {int(number.value)} by process {os.getpid()}", flush=True)
 
 
 async def schedule(store: aio.Store) -> None:

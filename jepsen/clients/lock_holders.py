@@ -31,6 +31,7 @@ APIS: Final = (*EMBEDDABLE, "tooz", "command")
 PREFIX: Final = "tooz/locks/"
 """All lock names begin with this prefix, because the tooz driver always adds it."""
 STEP_S: Final = 0.01
+LEASE_STEP_S: Final = 0.1
 START_S: Final = 3.0
 """`quorate meta lock` gets this many extra seconds to acquire the lock, since it has to start
 first."""
@@ -57,22 +58,73 @@ Opener = Callable[[Any], Any]
 threads), and opens the store with that module's `open` or `connect`."""
 
 
-def connected(api: str, addresses: Sequence[str], ttl: int) -> AbstractContextManager[Hold]:
+def connected(
+    api: str, addresses: Sequence[str], ttl: int, shared: bool = False
+) -> AbstractContextManager[Hold]:
     """Return a context manager that connects to quorate's key-value store at `addresses`, and
     yields a function to acquire locks. `api` selects the interface: `trio`, `asyncio`, `threads`,
-    `tooz` or `command`."""
+    `tooz` or `command`. `shared` is as in `opened`."""
     if api in EMBEDDABLE:
-        return opened(api, lambda module: module.connect(*addresses), ttl)
+        return opened(api, lambda module: module.connect(*addresses), ttl, shared)
     return (_tooz if api == "tooz" else _command)(",".join(addresses), ttl)
 
 
-def opened(api: str, opener: Opener, ttl: int) -> AbstractContextManager[Hold]:
+def opened(
+    api: str, opener: Opener, ttl: int, shared: bool = False
+) -> AbstractContextManager[Hold]:
     """Return a context manager that opens the key-value store with `opener`, and yields a function
     to acquire locks through `api` (`trio`, `asyncio` or `threads`).
 
-    `opener` may connect to remote members, or run a member of the store in this process.
+    `opener` may connect to remote members, or run a member of the store in this process. With
+    `shared`, all locks use one lease, which is only replaced when it is lost.
     """
-    return {"trio": _trio, "asyncio": _asyncio, "threads": _threads}[api](opener, ttl)
+    return {"trio": _trio, "asyncio": _asyncio, "threads": _threads}[api](opener, ttl, shared)
+
+
+class _SharedLease:
+    """Keeps a lease for all locks of a program, in a task or in a thread."""
+
+    def __init__(self, store: Any, ttl: int) -> None:
+        self._store = store
+        self._ttl = ttl
+        self._lease: Any = None
+        self.ended = threading.Event()
+
+    def lock(self, name: str, wait: float) -> Any:
+        if self._lease is None:
+            raise Failed("no lease was granted yet")
+        return self._store.lock(name, lease=self._lease, wait=wait)
+
+    async def keep_in_task(self, sleep: Callable[[float], Awaitable[None]]) -> None:
+        while not self.ended.is_set():
+            with suppress(StoreError):
+                async with self._store.lease(self._ttl) as self._lease:
+                    while not self.ended.is_set():
+                        await sleep(LEASE_STEP_S)
+            await sleep(LEASE_STEP_S)
+
+    def keep_in_thread(self) -> None:
+        while not self.ended.is_set():
+            with suppress(StoreError), self._store.lease(self._ttl) as self._lease:
+                while not self.ended.wait(LEASE_STEP_S):
+                    self._lease.check()
+            self.ended.wait(LEASE_STEP_S)
+
+
+@contextmanager
+def _locks(
+    store: Any, ttl: int, shared: bool, start_keeping: Callable[[_SharedLease], object]
+) -> Iterator[Callable[..., Any]]:
+    """Yield the function that makes a lock of `store`, with a lease of its own or a shared one."""
+    if not shared:
+        yield partial(store.lock, ttl=ttl)
+        return
+    lease = _SharedLease(store, ttl)
+    start_keeping(lease)
+    try:
+        yield lease.lock
+    finally:
+        lease.ended.set()
 
 
 @contextmanager
@@ -109,26 +161,35 @@ def _in_task(
 
 
 @contextmanager
-def _trio(opener: Opener, ttl: int) -> Iterator[Hold]:
+def _trio(opener: Opener, ttl: int, shared: bool) -> Iterator[Hold]:
+    def keep(lease: _SharedLease) -> None:
+        thread.start(partial(lease.keep_in_task, trio.sleep))
+
     thread = StoreThread(partial(opener, metadata))
     try:
         thread.opened.result()
-        yield partial(_in_task, thread.start, trio.sleep, partial(thread.store.lock, ttl=ttl))
+        with _locks(thread.store, ttl, shared, keep) as lock:
+            yield partial(_in_task, thread.start, trio.sleep, lock)
     finally:
         thread.close()
 
 
 @contextmanager
-def _asyncio(opener: Opener, ttl: int) -> Iterator[Hold]:
+def _asyncio(opener: Opener, ttl: int, shared: bool) -> Iterator[Hold]:
     def start(work: Any) -> Future[Any]:
         return asyncio.run_coroutine_threadsafe(work(), loop)
+
+    def keep(lease: _SharedLease) -> None:
+        keeping = start(partial(lease.keep_in_task, asyncio.sleep))
+        stack.push_async_callback(asyncio.wrap_future, keeping)
 
     loop, stack = asyncio.new_event_loop(), AsyncExitStack()
     thread = threading.Thread(target=loop.run_forever, daemon=True)
     thread.start()
     try:
         store = start(partial(stack.enter_async_context, opener(metadata.aio))).result()
-        yield partial(_in_task, start, asyncio.sleep, partial(store.lock, ttl=ttl))
+        with _locks(store, ttl, shared, keep) as lock:
+            yield partial(_in_task, start, asyncio.sleep, lock)
     finally:
         start(stack.aclose).result()
         loop.call_soon_threadsafe(loop.stop)
@@ -137,13 +198,16 @@ def _asyncio(opener: Opener, ttl: int) -> Iterator[Hold]:
 
 
 @contextmanager
-def _threads(opener: Opener, ttl: int) -> Iterator[Hold]:
+def _threads(opener: Opener, ttl: int, shared: bool) -> Iterator[Hold]:
     @contextmanager
     def hold(name: str, wait_s: float) -> Iterator[Holder]:
-        with store.lock(PREFIX + name, ttl=ttl, wait=wait_s) as held:
+        with lock(PREFIX + name, wait=wait_s) as held:
             yield Holder(held.token, lambda: held.is_held)
 
-    with opener(metadata.blocking) as store:
+    def keep(lease: _SharedLease) -> None:
+        threading.Thread(target=lease.keep_in_thread, daemon=True).start()
+
+    with opener(metadata.blocking) as store, _locks(store, ttl, shared, keep) as lock:
         yield hold
 
 

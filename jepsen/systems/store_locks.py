@@ -26,6 +26,7 @@ class StoreLocks(StoreSystem):
     no_disk_faults = "use --system store to test disk faults"
     api = Option("asyncio", "the API through which the holders acquire the lock", choices=APIS)
     embedded = Option(False, "the holders run in the members' processes")
+    shared_lease = Option(False, "all locks of a program use one lease")
 
     @cached_property
     def holders(self) -> dict[int, int]:
@@ -36,6 +37,8 @@ class StoreLocks(StoreSystem):
     def start(self) -> None:
         if self.embedded and self.api not in EMBEDDABLE:
             raise Unsuitable(f"only {', '.join(EMBEDDABLE)} can embed a member, not {self.api}")
+        if self.shared_lease and self.api not in EMBEDDABLE:
+            raise Unsuitable(f"only {', '.join(EMBEDDABLE)} can share a lease, not {self.api}")
         if self.api == "tooz" and not find_spec("tooz"):
             raise Unsuitable("api=tooz needs the extra `tooz`")
         super().start()
@@ -48,12 +51,13 @@ class StoreLocks(StoreSystem):
             return super().command(node)
         listens = [self.links.listens_at(node, each[node]) for each in (self.holders, self.clients)]
         member = [str(self.data_directory(node)), *map(self.for_clients, [node, *self.nodes])]
-        return launcher.command("jepsen.systems.store_locks_node", self.api, *listens, *member)
+        holders = self.api, "shared" if self.shared_lease else "own"
+        return launcher.command("jepsen.systems.store_locks_node", *holders, *listens, *member)
 
     def client(self, kind: str, node: int) -> Client:
         if self.embedded:
             return EmbeddedHolder(self.links.address(node), self.holders[node])
-        return HolderClient(connected(self.api, [self.for_clients(node)], TTL_S))
+        return HolderClient(connected(self.api, [self.for_clients(node)], TTL_S, self.shared_lease))
 
 
 class EmbeddedHolder:

@@ -27,12 +27,15 @@ def serve(connection: socket.socket, hold: Hold) -> None:
             connection.sendall(json.dumps(response).encode() + b"\n")
 
 
-def main(api: str, port: str, listen: str, directory: str, address: str, *peers: str) -> None:
+def main(
+    api: str, lease: str, port: str, listen: str, directory: str, address: str, *peers: str
+) -> None:
     family = socket.AF_INET6 if port.startswith("[") else socket.AF_INET
     member = opened(
         api,
         lambda each: each.open(directory, address, peers, listen=listen, unsafe_open=True),
         TTL_S,
+        shared=lease == "shared",
     )
     with socket.create_server(split(port), family=family) as server, member as hold:
         while True:

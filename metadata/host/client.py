@@ -452,6 +452,9 @@ class RemoteStore(Store):
     def _give_up(self, call: AwaitedCall) -> bool:
         return self._session.give_up(call)
 
+    def _next_write_is_barrier(self) -> bool:
+        return self._session.next_write_is_barrier()
+
     def _late(self, what: str) -> str:
         names = (self._connections.connector.unresolved(*each) for each in self._addresses)
         untold = [each for each in names if not self.connection and each not in self.problem]

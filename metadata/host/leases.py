@@ -54,16 +54,26 @@ class Lease:
     Keys are attached to it with `put(key, value, lease=lease)`, and are deleted when it ends.
     """
 
-    __slots__ = ("id", "ttl", "_clock", "_scope", "_until", "_loss", "_has_lock_ended")
+    __slots__ = (
+        *("id", "ttl", "_clock", "_scope", "_until", "_loss", "_has_lock_ended"),
+        *("_store", "_shared", "_shares", "_share_count"),
+    )
 
-    def __init__(self, ttl: int, scope: trio.CancelScope) -> None:
-        self.id = new_id()
+    def __init__(
+        self, store: LeaseStore, ttl: int, scope: trio.CancelScope, shared: Lease | None = None
+    ) -> None:
+        self.id: int = new_id() if shared is None else shared.id
         self.ttl = ttl
         """In seconds."""
         self._scope = scope
         self._clock = trio.lowlevel.current_clock()
         self._until = inf
         self._has_lock_ended = False
+        self._store = store
+        self._shared = shared
+        self._shares: dict[Lease, trio.Event] = {}
+        """The locks that use this lease (see `shared_leases`), each with the end of its block."""
+        self._share_count = 0
         self._loss = f"lease {self.id} of {ttl} s was not kept alive in time, and may have expired"
 
     def __int__(self) -> int:
@@ -92,10 +102,26 @@ class Lease:
         was lost stays lost."""
         if self.is_held:
             self._until = self._scope.deadline = since + self.ttl * (1 - DRIFT) - NOTICE_S
+            for share in self._shares:
+                share.prove(since)
+
+    @property
+    def _kept(self) -> Lease:
+        """Return the lease that is kept alive: this one, or the one of which it is a share."""
+        return self._shared or self
+
+    def _share(self, scope: trio.CancelScope, left: trio.Event) -> Lease:
+        share = Lease(self._store, self.ttl, scope, self)
+        share._until = scope.deadline = self._until
+        self._shares[share] = left
+        self._share_count += 1
+        return share
 
     def _end(self, reason: str) -> None:
         if self.is_held:
             self._loss, self._until = reason, -inf
+        for share in self._shares:
+            share._lose(reason)
 
     def _abandon(self) -> None:
         """End the lease without ever cancelling its scope, in which its holder's task may have been
@@ -112,7 +138,7 @@ class Lease:
 @asynccontextmanager
 async def keep(store: LeaseStore, ttl: int, statement: Statement) -> AsyncIterator[Lease]:
     with trio.CancelScope() as scope:
-        lease = Lease(ttl, scope)
+        lease = Lease(store, ttl, scope)
         since = trio.current_time()
         await store._write(Grant(lease.id, ttl))
         lease.prove(since)
@@ -164,8 +190,11 @@ async def _renew(store: LeaseStore, lease: Lease) -> float | None:
 
 
 async def _revoke(store: LeaseStore, lease: Lease) -> None:
-    """Revoke the lease, so that others need not wait for it; in the background if that is slow."""
+    """Revoke the lease, so that others need not wait for it; in the background if that is slow.
+    The holders of its locks first get time to stop."""
     with trio.move_on_after(REVOKE_S, shield=True):
+        for left in [*lease._shares.values()]:
+            await left.wait()
         if await _try_revoke(store, lease):
             return
     with suppress(RuntimeError):  # The store has been closed, and its nursery with it.

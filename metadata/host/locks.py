@@ -4,7 +4,7 @@ owner of the oldest key is the holder.
 A key exists as long as its owner's lease. Each waiter watches the key before its own for deletion,
 from the revision in which it read that key, so no deletion is missed. A key's creation revision is
 the fencing token, which rises with every holder. The holder watches its own key, because others can
-delete it. The keys have the same names as in etcd's locks.
+delete it. A lock has a lease of its own, or a share of the program's (`shared_leases`).
 """
 
 from __future__ import annotations
@@ -17,8 +17,9 @@ from typing import Any, Final, Protocol
 import trio
 
 from metadata.host.events import Events
-from metadata.host.leases import Lease, LeaseStore, keep
+from metadata.host.leases import Lease, keep
 from metadata.host.releases import Releases
+from metadata.host.shared_leases import SharingStore, contend
 from metadata.host.statements import Statement
 from metadata.store.errors import Compacted, InvalidRequest, LeaseLost, Locked, StoreError
 from metadata.store.locks import before, key_of
@@ -39,7 +40,7 @@ class Transactions(Protocol):
     async def txn(self, when: Sequence[Compare], then: Sequence[Put]) -> TxnResult: ...
 
 
-class LockStore(LeaseStore, Transactions, Protocol):
+class LockStore(SharingStore, Transactions, Protocol):
     """The part of `Store` that a lock uses."""
 
     @property
@@ -69,6 +70,12 @@ class Held:
         False."""
         return self.lease.is_held and not self.lease._has_lock_ended
 
+    @property
+    def is_owner(self) -> Compare:
+        """Return the condition that this holder still has the lock, or still leads, to fence a
+        transaction: `when=[held.is_owner]`. The store checks it when it applies the write."""
+        return Compare(self.key, None, CREATED, EQUAL, self.token)
+
     def check(self) -> None:
         """Raise LeaseLost if another process may hold the lock now."""
         self.lease.check()
@@ -92,31 +99,51 @@ class Leadership(Held):
     async def proclaim(self, value: Key) -> None:
         """Change the leader's value. Raises LeaseLost if this process is no longer the leader."""
         self.check()
-        mine = Compare(self.key, None, CREATED, EQUAL, self.token)
         put = Put(self.key, as_bytes(value), self.lease.id)
-        if not (await self._store.txn([mine], [put])).succeeded:
+        if not (await self._store.txn([self.is_owner], [put])).succeeded:
             raise LeaseLost(f"this process is no longer the leader of {self.name!r}")
 
 
 @asynccontextmanager
 async def lock(
-    store: LockStore, name: str, ttl: int, wait: float | None, statement: Statement
+    store: LockStore, name: str, lease: Lease | int, wait: float | None, statement: Statement
 ) -> AsyncIterator[Held]:
-    async with _held(store, name, b"", ttl, wait, statement) as held:
+    async with _held(store, name, b"", lease, wait, statement) as held:
         yield held
 
 
 @asynccontextmanager
 async def elect(
-    store: LockStore, name: str, value: bytes, ttl: int, wait: float | None, statement: Statement
+    store: LockStore,
+    name: str,
+    value: bytes,
+    lease: Lease | int,
+    wait: float | None,
+    statement: Statement,
 ) -> AsyncIterator[Leadership]:
-    async with _held(store, name, value, ttl, wait, statement) as held:
+    async with _held(store, name, value, lease, wait, statement) as held:
         yield Leadership(store, held)
 
 
 @asynccontextmanager
+async def _contend_alone(
+    store: LockStore, ttl: int, name: bytes, value: bytes, statement: Statement
+) -> AsyncIterator[tuple[Lease, bytes, int]]:
+    """Like `shared_leases.contend`, with a lease of its own, whose end deletes the key."""
+    async with keep(store, ttl, statement) as lease:
+        key = key_of(name, lease.id)
+        token, _ = await store._write(Put(key, value, lease.id))
+        yield lease, key, token
+
+
+@asynccontextmanager
 async def _held(
-    store: LockStore, name: str, value: bytes, ttl: int, wait: float | None, statement: Statement
+    store: LockStore,
+    name: str,
+    value: bytes,
+    lease_or_ttl: Lease | int,
+    wait: float | None,
+    statement: Statement,
 ) -> AsyncIterator[Held]:
     until = trio.current_time() + (inf if wait is None else wait)
     own = ""
@@ -126,9 +153,11 @@ async def _held(
             log.warning("a lock waits for its own holder, perhaps for ever", reason=own)
     if wait == 0 and await store.leader(name):
         raise Locked(own or f"somebody else holds {name!r}")  # saves three writes
-    async with keep(store, ttl, statement) as lease:
-        key = key_of(name.encode(), lease.id)
-        token, _ = await store._write(Put(key, value, lease.id))
+    if isinstance(lease_or_ttl, Lease):
+        contending = contend(store, lease_or_ttl, name.encode(), value, statement)
+    else:
+        contending = _contend_alone(store, lease_or_ttl, name.encode(), value, statement)
+    async with contending as (lease, key, token):
         if not await _turn(store, name.encode(), token, until):
             raise Locked(own or f"somebody else held {name!r} during the wait of {wait:g} s")
         held = Held(name, key, lease, token)

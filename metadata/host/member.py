@@ -190,6 +190,9 @@ class LocalStore(Store):
         with self._changes:
             return self.member.session.give_up(call)
 
+    def _next_write_is_barrier(self) -> bool:
+        return self.member.session.next_write_is_barrier()
+
     def _late(self, what: str) -> str:
         if self._calls.outage:
             return f"{what}; {self._calls.outage}"

@@ -245,8 +245,10 @@ async def open_store(
 ) -> AsyncIterator[LocalStore]:
     """Run a member of a store during an `async with` block.
 
-    The member keeps its data in `directory`, and is reached at `address`. `peers` are the addresses
-    of all members, and must be the same for each of them. `timeout` limits each call, in seconds.
+    The member keeps its data in `directory`, and is reached at `address`. `peers` are the other
+    members' addresses, with or without this one's. Those who create a store together must list the
+    same members; one that is added later lists the current ones. `timeout` limits each call, in
+    seconds.
 
     The first start waits, without a timeout, until all members have been started, and creates the
     store with them. A member that was added later (`Store.add_member`) joins the existing store.

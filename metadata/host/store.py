@@ -19,6 +19,7 @@ from typing import Any, Final
 
 import trio
 
+from metadata.host import patterns
 from metadata.host.auth import AuthMethods
 from metadata.host.blocks import async_block, async_holding_block
 from metadata.host.calls import AwaitedCall, AwaitedCalls
@@ -64,6 +65,7 @@ from metadata.store.state.machine import refuse_invalid
 from metadata.store.state.rows import Row
 from metadata.store.tls import Tls
 from metadata.store.values import (
+    KeptLease,
     Key,
     KeyValue,
     KeyValues,
@@ -75,6 +77,7 @@ from metadata.store.values import (
     TxnResult,
     as_bytes,
     key_values,
+    narrowed_span,
     span,
 )
 from raftlog.addresses import normal
@@ -84,6 +87,7 @@ from raftlog.logs import get_logger
 log = get_logger()
 
 VOTE_CHECK_S: Final = 0.05
+LOCK_TTL_S: Final = 10
 
 
 class Store(AuthMethods):
@@ -129,13 +133,14 @@ class Store(AuthMethods):
         keys_only: bool = False,
         max_age: float = 0,
     ) -> KeyValues:
-        """Read keys in order: those with a prefix, those from `start` to before `end`, or all.
+        """Read keys in order: those with a prefix, those from `start` to before `end`, or all. With
+        a prefix, `start` and `end` are whole keys that narrow it.
 
         A `limit` of 0 means no limit. `revision`, `max_age` and the errors are as in `get`.
         With `keys_only`, the values in the result are empty.
         """
         wanted = Range(
-            *_readable(*span(None, prefix, start, end)),
+            *_readable(*narrowed_span(prefix, start, end)),
             limit=_unless_none("limit", limit),
             revision=_unless_none("revision", revision),
             keys_only=_flag_unless_none("keys_only", keys_only),
@@ -144,6 +149,30 @@ class Store(AuthMethods):
         found = KeyValues(map(KeyValue._make, rows))
         found.revision = wanted.revision or current
         return found
+
+    def pages(
+        self,
+        *,
+        prefix: Key | None = None,
+        start: Key | None = None,
+        end: Key | None = None,
+        page_size: int = patterns.PAGE_SIZE,
+        revision: int = 0,
+        keys_only: bool = False,
+    ) -> patterns.Pages:
+        """Iterate over the keys that `range` would read, in pages of up to `page_size` keys.
+
+        All pages show the store as of one revision, which is their `revision`. Without keys, there
+        is one empty page. An iteration raises the errors of `range`, and so Compacted if that
+        revision has left the history meanwhile.
+        """
+        first = Range(
+            *_readable(*narrowed_span(prefix, start, end)),
+            limit=arguments.whole("page_size", page_size, 1),
+            revision=_unless_none("revision", revision),
+            keys_only=_flag_unless_none("keys_only", keys_only),
+        )
+        return patterns.Pages(self, first)
 
     async def count(
         self,
@@ -157,7 +186,7 @@ class Store(AuthMethods):
 
         `revision` and the errors are as in `get`.
         """
-        low, high = _readable(*span(None, prefix, start, end))
+        low, high = _readable(*narrowed_span(prefix, start, end))
         wanted = Range(low, high, 0, _unless_none("revision", revision), count_only=True)
         _, (_, _, count) = await self._read(wanted, 0)
         return int(count)
@@ -218,6 +247,32 @@ class Store(AuthMethods):
         done = txn.then if succeeded else txn.otherwise
         results = [_result(*pair, revision) for pair in zip(done, answers, strict=True)]
         return TxnResult(succeeded, results, revision)
+
+    async def update(
+        self,
+        key: Key,
+        function: Callable[[bytes | None], Key],
+        *,
+        when: Sequence[Compare] = (),
+        attempts: int = patterns.ATTEMPTS,
+    ) -> KeyValue:
+        """Atomically replace a key's value by `function(value)`, and return the key as written. The
+        function gets None if the key does not exist. A key keeps its lease.
+
+        If others change the key meanwhile, this pauses for up to 0.25 s, and calls the function
+        again with the new value. So it should have no side effects. To write nothing, let it raise.
+
+        Raises Conflict after `attempts` attempts, ConditionFailed if a condition of `when` is
+        false, and the errors of `txn`. Only after OutcomeUnknown may the key have been written.
+        """
+        if not callable(function):
+            raise arguments.wrong_type("function", "a function", function)
+        conditions = arguments.listed("when", when, Compare, "conditions")
+        attempts = arguments.whole("attempts", attempts, 1)
+        return await patterns.update(self, as_bytes(key), function, conditions, attempts)
+
+    async def _pause(self, seconds: float) -> None:
+        await trio.sleep(seconds)
 
     async def compact(self, revision: int) -> None:
         """Delete the history before `revision`. Old history is also compacted automatically.
@@ -281,7 +336,12 @@ class Store(AuthMethods):
         return async_holding_block("lease", partial(keep, self, _ttl(ttl)))
 
     def lock(
-        self, name: str, *, ttl: int = 10, wait: float | None = None
+        self,
+        name: str,
+        *,
+        ttl: int | None = None,
+        wait: float | None = None,
+        lease: KeptLease | None = None,
     ) -> AbstractAsyncContextManager[Held]:
         """Acquire a lock, and hold it while the `with` block runs.
 
@@ -293,17 +353,40 @@ class Store(AuthMethods):
         If the lock's lease is lost, or somebody else deletes its key, the block is cancelled and
         LeaseLost is raised. The lock uses keys below `name`/, so the name must not be a prefix of
         other keys.
+
+        The lock gets a lease of its own, of `ttl` seconds (10 by default). Or it shares `lease`,
+        from this store's method `lease`, with other locks and keys. Leaving the block then deletes
+        only the lock's key, and the end of the lease ends all its locks.
         """
-        make = partial(lock, self, _lock_name(name), _ttl(ttl), arguments.wait_s("wait", wait))
-        return async_holding_block("lock", make)
+        checked = _lock_name(name), self._lease_or_ttl(lease, ttl), arguments.wait_s("wait", wait)
+        return async_holding_block("lock", partial(lock, self, *checked))
 
     def elect(
-        self, name: str, value: Key = b"", *, ttl: int = 10, wait: float | None = None
+        self,
+        name: str,
+        value: Key = b"",
+        *,
+        ttl: int | None = None,
+        wait: float | None = None,
+        lease: KeptLease | None = None,
     ) -> AbstractAsyncContextManager[Leadership]:
         """Wait to become the leader of `name`, and lead while the `with` block runs. Others can
         read `value` with `leader`. In all else, an election works like a `lock`."""
-        checked = _lock_name(name), as_bytes(value), _ttl(ttl), arguments.wait_s("wait", wait)
-        return async_holding_block("elect", partial(elect, self, *checked))
+        checked = _lock_name(name), as_bytes(value), self._lease_or_ttl(lease, ttl)
+        make = partial(elect, self, *checked, arguments.wait_s("wait", wait))
+        return async_holding_block("elect", make)
+
+    def _lease_or_ttl(self, lease: KeptLease | None, ttl: int | None) -> Lease | int:
+        if lease is None:
+            return _ttl(LOCK_TTL_S if ttl is None else ttl)
+        if ttl is not None:
+            raise TypeError("give ttl or lease, not both: a shared lease has its own ttl")
+        kept = getattr(lease, "_kept", None)  # `blocking.Held` passes that on
+        if not isinstance(kept, Lease):
+            raise arguments.wrong_type("lease", "what the block of `store.lease(ttl)` gives", lease)
+        if kept._store is not self:
+            raise InvalidRequest("this lease is kept alive by another `open` or `connect`")
+        return kept
 
     async def leader(self, name: str) -> KeyValue | None:
         """Return the key of the leader or lock holder of `name`, or None if there is none. Its
@@ -530,6 +613,10 @@ class Store(AuthMethods):
     @abstractmethod
     def _give_up(self, call: AwaitedCall) -> bool:
         """Stop waiting for a write. Returns True if it may have been applied, or may still be."""
+
+    @abstractmethod
+    def _next_write_is_barrier(self) -> bool:
+        """Return whether no write with an unknown outcome can be applied after the next write."""
 
     @abstractmethod
     def _late(self, what: str) -> str:

@@ -63,6 +63,8 @@ class StoreSession:
         self._last = 0
         self._unanswered: dict[int, None] = {}
         """The numbers of the session's unanswered writes, ascending."""
+        self._in_doubt = 0
+        """The highest number of a write that has ended with an unknown outcome."""
         self._sent: dict[OnResult, tuple[int, int, int]] = {}
         """The session, number and size of each write that was sent and is unanswered."""
         self._bytes = 0
@@ -79,6 +81,13 @@ class StoreSession:
     def queued(self) -> int:
         """Return the number of writes that wait to be sent."""
         return len(self._queued) + len(self._refused_before)
+
+    def next_write_is_barrier(self) -> bool:
+        """Return whether no write with an unknown outcome can be applied after the next write.
+
+        A write tells the store the lowest unanswered number, and the store refuses all lower ones.
+        """
+        return next(iter(self._unanswered), self._last + 1) > self._in_doubt
 
     def write(self, operation: Operation, on_result: OnResult, actor: Actor = MEMBER) -> None:
         """Apply the operation exactly once. `on_result` is called once, unless the write is given
@@ -118,8 +127,10 @@ class StoreSession:
     def _answered(
         self, answer: Answer, again: bool, asked: tuple[Operation, Actor], on_result: OnResult
     ) -> None:
-        session, _ = self._end(on_result)
+        session, number = self._end(on_result)
         revision, error, value = answer
+        if again and error is not None:
+            self._doubt(session, number)
         if error is None:
             on_result((revision, value), None)
         # A member has refused the retry without looking at the session, so the first attempt may
@@ -137,6 +148,10 @@ class StoreSession:
         if session == self._id:
             self._unanswered.pop(number, None)
         return session, number
+
+    def _doubt(self, session: int, number: int) -> None:
+        if session == self._id:  # Any other has expired.
+            self._in_doubt = max(self._in_doubt, number)
 
     def _refused(
         self,
@@ -171,7 +186,9 @@ class StoreSession:
             asked = self._queued.pop(on_result, None) or self._refused_before.pop(on_result, None)
             self.given_up += asked is not None
             return False
-        sent = self._sender.forget(self._end(on_result))
+        session, number = self._end(on_result)
+        self._doubt(session, number)
+        sent = self._sender.forget((session, number))
         self._send()
         return sent
 
@@ -186,7 +203,7 @@ class StoreSession:
             if answer[1] is not None:
                 self._refuse_queued(answer[1])
                 return
-            self._id, self._last, self._unanswered = answer[2], 0, {}
+            self._id, self._last, self._in_doubt, self._unanswered = answer[2], 0, 0, {}
             self._send()
 
         self._sender.submit((0, number), encode_write(0, number, 0, OpenSession()), opened)

@@ -35,6 +35,15 @@ class Locked(StoreError):
     """The lock, or the leadership, is held by another process, and the wait has timed out."""
 
 
+class Conflict(StoreError):
+    """`Store.update` has written nothing, because others have changed the key during each of its
+    attempts."""
+
+
+class ConditionFailed(StoreError):
+    """`Store.update` has written nothing, because one of its conditions is false."""
+
+
 class Closed(StoreError):
     """The store was closed, has failed, or was opened by the parent of this forked process.
 

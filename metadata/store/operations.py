@@ -13,7 +13,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import chain, pairwise
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, NoReturn
 
 from metadata.rpc import TEXT
 from metadata.store.auth import changes
@@ -65,6 +65,12 @@ WAIT_US: Final = 30_000_000
 """A client's request waits at most this long for a majority."""
 
 EQUAL, GREATER, LESS, NOT_EQUAL = range(4)
+NO_TRUTH_VALUE: Final = (
+    "a condition is neither true nor false here: only `txn` can check it. For `a and b`, write "
+    "when=[a, b]. For `0 < version(k) < 5`, write when=[version(k) > 0, version(k) < 5]. For "
+    "`a or b`, run a transaction with [a], and one with [b] if that has not succeeded. For `if`, "
+    "read the key with `get`, or ask a lock's `is_held`"
+)
 
 
 class Range(NamedTuple):
@@ -114,6 +120,9 @@ class Compare(NamedTuple):
     field: int
     relation: int
     operand: bytes | int
+
+    def __bool__(self) -> NoReturn:
+        raise TypeError(NO_TRUTH_VALUE)
 
 
 class Txn(NamedTuple):

@@ -4,13 +4,14 @@ operations of transactions."""
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, NoReturn, Protocol
 
 from metadata.store.arguments import lease_id
 from metadata.store.operations import (
     EQUAL,
     GREATER,
     LESS,
+    NO_TRUTH_VALUE,
     NOT_EQUAL,
     Compare,
     Delete,
@@ -27,7 +28,7 @@ Key = str | bytes
 """Keys and values may be given as bytes, or as text, which is encoded as UTF-8."""
 
 
-class _Lease(Protocol):
+class KeptLease(Protocol):
     """A lease from `Store.lease` in any of the APIs: trio, asyncio or threads."""
 
     @property
@@ -35,7 +36,7 @@ class _Lease(Protocol):
     def __int__(self) -> int: ...
 
 
-LeaseOrId = _Lease | int
+LeaseOrId = KeptLease | int
 
 
 class KeyValue(NamedTuple):
@@ -183,6 +184,9 @@ class Field:
     def __gt__(self, other: object) -> Compare:
         return self._compare(GREATER, other)
 
+    def __bool__(self) -> NoReturn:
+        raise TypeError(NO_TRUTH_VALUE)
+
     def _compare(self, relation: int, other: object) -> Compare:
         operand = as_bytes(other) if isinstance(other, str) else other
         wanted = bytes if self._field == rows.VALUE else int
@@ -252,6 +256,13 @@ def span(
         return (low or b"\0"), prefix_end(low)
     low = b"" if start is None else as_bytes(start)
     return (low or b"\0"), (b"" if end is None else as_bytes(end))
+
+
+def narrowed_span(prefix: Key | None, start: Key | None, end: Key | None) -> tuple[bytes, bytes]:
+    """Return the range of the keys that have the prefix and also lie from `start` to before `end`.
+    None does not limit."""
+    lows, highs = zip(span(None, prefix, None, None), span(None, None, start, end), strict=True)
+    return max(lows), min(filter(None, highs), default=b"")
 
 
 def key_values(found: Iterable[Row]) -> list[KeyValue]:

@@ -29,7 +29,7 @@ def test_store(site, desk):
         for machine in (desk, *members):
             machine.run(f"export QUORATE_META_SECRET={SECRET}")
         page.start("python member.py", members)
-        page.follow("python job.py")
+        page.follow("python listing.py")
         desk.run("unset QUORATE_META_SECRET")
         page.start("quorate dev")
 

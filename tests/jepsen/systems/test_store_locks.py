@@ -7,6 +7,7 @@ import subprocess
 import pytest
 
 from jepsen import run_directories
+from jepsen.clients.lock_holders import EMBEDDABLE
 from jepsen.live.fixture_store import store_cluster
 from raftlog import launcher
 from tests.metadata.host.test_holders import WAYS
@@ -18,13 +19,17 @@ GUARD = ("asyncio", "member")
 
 @pytest.mark.soak
 @pytest.mark.parametrize(
-    ("api", "role"),
-    [pytest.param(*way, marks=[pytest.mark.guard] * (way == GUARD)) for way in WAYS],
+    ("api", "role", "shared"),
+    [
+        *(pytest.param(*way, False, marks=[pytest.mark.guard] * (way == GUARD)) for way in WAYS),
+        *((api, "member", True) for api in EMBEDDABLE),
+    ],
 )
-def test_locks_hold_under_partitions(api, role, tmp_path):
+def test_locks_hold_under_partitions(api, role, shared, tmp_path):
     command = launcher.quorate(
         *("jepsen", "run", "--system=store-locks", "--workload=lock", f"--store={tmp_path}"),
         *(f"--system-option=api={api}", f"--system-option=embedded={role == 'member'}"),
+        f"--system-option=shared_lease={shared}",
         *("--nemesis=partition:one", "--nodes=3", "--clients=3", "--time-limit=12", "--seed=1"),
     )
     done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)

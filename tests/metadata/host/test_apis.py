@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import threading
 import time
 from contextlib import asynccontextmanager, suppress
 
@@ -107,6 +108,38 @@ async def elections(do, store):
         await do(held.proclaim("third"))
 
 
+async def patterns(do, store):
+    def increment(value):
+        threads.add(threading.current_thread())
+        return str(int(value or 0) + 1)
+
+    threads = set()
+    async with do.enter(store.lease(600)) as lease:
+        async with (
+            do.enter(store.elect("boss", lease=lease)) as boss,
+            do.enter(store.lock("cron", lease=lease)) as held,
+        ):
+            await do(boss.proclaim("me"))
+            assert len(await do(store.leases())) == 1
+            for key in ("p/1", "p/2", "p/3", "p/3"):
+                await do(store.update(key, increment, when=[boss.is_owner, held.is_owner]))
+        assert lease.is_held and not await do(store.leader("boss"))
+        with pytest.raises(metadata.ConditionFailed):
+            await do(store.update("p/1", increment, when=[held.is_owner]))
+    assert threads == {threading.current_thread()}
+    pages = store.pages(prefix="p/", page_size=2)
+    values = [[each.value for each in await do(do.next(pages))] for _ in range(2)]
+    assert values == [[b"1", b"1"], [b"2"]]
+    assert await do(do.next(pages, None)) is None
+    with pytest.raises(LeaseLost):
+        async with (
+            do.enter(store.lease(600)) as lease,
+            do.enter(store.lock("cron", lease=lease)) as held,
+        ):
+            await do(store.revoke(lease))
+            await do.until(lambda: not held.is_held)
+
+
 async def losses(do, store):
     async def lose(held):
         await do(store.revoke(held.lease))
@@ -146,7 +179,7 @@ def test_a_program_sees_the_same(do, role, tmp_path, request):
         else:
             opened = do.module.connect(request.getfixturevalue("member"))
         async with do.enter(opened) as store:
-            for program in (keys, watches, leases, elections, losses, views):
+            for program in (keys, watches, leases, elections, patterns, losses, views):
                 await program(do, store)
         for call in (store.status, store.leases, store.count, lambda: store.keep_alive(1)):
             with pytest.raises(Closed):
@@ -164,6 +197,28 @@ def test_every_method_is_that_of_trio(module):
     methods = dict(inspect.getmembers(metadata.Store, inspect.isfunction))
     for name in methods.keys() - {"end", "fail", "watch", "view", "observe"}:
         assert name.startswith("_") or getattr(module.Store, name).__wrapped__ is methods[name]
+
+
+def test_a_group_of_tasks_that_loses_its_shared_lease_raises_one_error(member):
+    async def lead(store, name, lease, leading):
+        async with store.elect(name, lease=lease):
+            await leading.wait()
+            await asyncio.Event().wait()
+
+    async def main():
+        leading = asyncio.Barrier(4)
+        async with (
+            aio.connect(member) as store,
+            store.lease(600) as lease,
+            asyncio.TaskGroup() as tasks,
+        ):
+            for name in "abc":
+                tasks.create_task(lead(store, name, lease, leading))
+            await leading.wait()
+            store.thread.soon(lambda: lease._lose("as the test wants"))
+
+    with pytest.raises(LeaseLost, match="as the test wants"):
+        asyncio.run(main())
 
 
 def test_a_task_that_swallows_its_cancellation_gets_another(member, monkeypatch):

@@ -52,6 +52,13 @@ async def main() -> None:
             await store.revoke(lease.id)
             assert_type((lease.id, lease.ttl, lease.proven_s), tuple[int, int, float])
             lease.token  # wrong
+            async with store.elect("a", lease=lease) as boss:
+                new = await store.update("a", lambda old: old or "1", when=[boss.is_owner])
+                assert_type(new, metadata.KeyValue)
+                await store.update("a", lambda old: 1)  # wrong
+            store.lock("a", lease=lease.id)  # wrong
+        async for page in store.pages(prefix="a", page_size=10):
+            assert_type(page, metadata.KeyValues)
         async with store.lock("a", ttl=5, wait=0.5) as held:
             held.check()
             assert_type((held.token, held.key, held.is_held), tuple[int, bytes, bool])

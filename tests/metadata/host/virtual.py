@@ -62,6 +62,7 @@ def run(store: VirtualStore, main: Callable[[trio.Nursery], Awaitable[None]]) ->
 
     with pytest.MonkeyPatch.context() as patched:  # the same seed gives the same run
         patched.setattr("metadata.host.leases._random", Random(seed))
+        patched.setattr("metadata.host.patterns._random", Random(seed))
         patched.setattr("trio._core._run._r", Random(seed))
         patched.setattr("trio._core._run._ALLOW_DETERMINISTIC_SCHEDULING", True)
         trio.run(begin, clock=clock, instruments=[clock])

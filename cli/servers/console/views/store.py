@@ -25,7 +25,7 @@ from cli.servers.console.views.records import attachment
 from cli.servers.console.visit import Visit
 from metadata.input.text import printable
 from metadata.store import errors
-from metadata.store.locks import key_of
+from metadata.store.locks import is_key_of
 from metadata.store.operations import prefix_end
 from metadata.store.tls import Tls
 from metadata.store.values import KeyValue
@@ -383,7 +383,7 @@ def _queues(found: list[KeyValue]) -> dict[bytes, list[KeyValue]]:
     queues: dict[bytes, list[KeyValue]] = {}
     for each in found:
         name = each.key.rpartition(b"/")[0]
-        if each.lease and each.key == key_of(name, each.lease):
+        if each.lease and is_key_of(each.key, name, each.lease):
             queues.setdefault(name, []).append(each)
     return queues
 
@@ -409,7 +409,7 @@ async def _lock(store: Store, name: bytes) -> Data | None:
     The lock's keys are read again, because a page of keys may have only some of them.
     """
     own = await store.range(prefix=name + b"/", limit=LOCK_KEYS, keys_only=True)
-    queue = sorted((x for x in own if x.key == key_of(name, x.lease)), key=lambda x: x.created)
+    queue = sorted((x for x in own if is_key_of(x.key, name, x.lease)), key=lambda x: x.created)
     holder = await store.get(queue[0].key) if queue else None
     if holder is None:
         return None

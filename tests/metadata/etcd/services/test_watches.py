@@ -83,7 +83,7 @@ def test_several_watches_share_a_stream(client: EtcdClient) -> None:
     client.ask("Put", key=b"z", value=b"")
     assert [event.kv.key for event in events(client, call, 1)] == [b"z"]
     call.cancel()
-    assert not client.store.members[2].watchers._of_spans
+    assert (b"z", None) not in client.store.members[2].watchers._of_spans
 
 
 def test_unwanted_kinds_of_events_are_left_out(client: EtcdClient) -> None:
