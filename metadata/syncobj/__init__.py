@@ -9,6 +9,7 @@ durable on a majority before it returns, and applied exactly once. Nothing is pi
 - `syncobj` has the public API; start reading there.
 - `host` sends the calls to the Raft log, and `objects` applies them on every member.
 - `values` defines the supported types of arguments and state, and `states` takes snapshots.
+- `initial_values` keeps the values to which the log's first call was applied.
 - `loops` runs the member's event loop in a thread of its own, or in the program's.
 - `migration` imports the state of a program that ran on PySyncObj, through a `state_file`.
 """
@@ -18,10 +19,12 @@ from __future__ import annotations
 from pysyncobj.syncobj import SyncObjConsumer, SyncObjException, replicated, replicated_sync
 
 from metadata.syncobj.migration import export, restore
+from metadata.syncobj.objects import ResultLost
 from metadata.syncobj.syncobj import FAIL_REASON, SyncObj, SyncObjConf
 
 __all__ = [
     "FAIL_REASON",
+    "ResultLost",
     "SyncObj",
     "SyncObjConf",
     "SyncObjConsumer",

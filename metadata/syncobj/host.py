@@ -25,8 +25,17 @@ from metadata.host.opening import open_store
 from metadata.store.errors import Closed, MemberLost, NotAMember, Refused, StoreError, TooLarge
 from metadata.store.operations import CallObjects
 from metadata.store.values import MemberStatus
+from metadata.syncobj.initial_values import recorded_in
 from metadata.syncobj.loops import Loop, ThreadLoop, TickedLoop
-from metadata.syncobj.objects import COMPARE, ObjectTable, Raised, encode_arguments, results_of
+from metadata.syncobj.objects import (
+    COMPARE,
+    ObjectTable,
+    Raised,
+    ResultLost,
+    encode_arguments,
+    results_of,
+)
+from raftlog.engine import MachineReplica
 from raftlog.errors import Misconfigured
 from raftlog.host.reactor import Wake
 from raftlog.interruptions import raise_if_from_signal
@@ -44,6 +53,7 @@ BATCH_MAX: Final = 1000
 the event loop."""
 QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
 """Queued arguments may total this many bytes; `commandsQueueSize` limits the count of calls."""
+SNAPSHOT_CHECK_S: Final = 0.1
 NOT_ADDED: Final = (
     "this node waits to be added to its partners' cluster: call `addNodeToCluster` on one of them, "
     "which needs `dynamicMembershipChange=True`. Editing their lists of partners adds nobody"
@@ -72,6 +82,13 @@ def tell(hearer: Callable[..., object] | None, *what: Any) -> None:
     except BaseException as error:
         raise_if_from_signal(error)
         log.exception("a callback has failed", callback=repr(hearer))
+
+
+async def _replace_log_by_snapshot(replica: MachineReplica[None]) -> None:
+    """See to it that new members get the state, and not the calls that have led to it."""
+    applied = replica.applied
+    while not replica.hasten_snapshot(applied):  # noqa: ASYNC110
+        await trio.sleep(SNAPSHOT_CHECK_S)
 
 
 class MemberLocation(NamedTuple):
@@ -114,7 +131,9 @@ class Batch:
             return
         for asked, result in results:
             if type(result) is Raised:
-                tell(asked.on_done, result.error, FAIL_REASON.REQUEST_DENIED)
+                is_lost = type(result.error) is ResultLost  # "Denied" would invite a retry.
+                reason = FAIL_REASON.UNKNOWN_OUTCOME if is_lost else FAIL_REASON.REQUEST_DENIED
+                tell(asked.on_done, result.error, reason)
             else:
                 tell(asked.on_done, result, FAIL_REASON.SUCCESS)
 
@@ -184,6 +203,7 @@ class SyncObjHost:
         """How many calls were dropped since the member has ended."""
         self._quiet_until_s = 0.0
         self._scheduled = False
+        self._has_sent = False
         self._scope = trio.CancelScope()
         self._closing = False
         self._process = os.getpid()
@@ -290,6 +310,8 @@ class SyncObjHost:
         attempt, remind_at = 0, trio.current_time()
         while True:
             try:
+                recorded = recorded_in(location.directory, self.objects.initial, sync=conf.fsync)
+                self.loop.in_program(partial(self.objects.begin_from, recorded))
                 async with open_store(
                     location.directory,
                     location.address,
@@ -373,6 +395,8 @@ class SyncObjHost:
         self._caught_up.set()
         self._changes_due.set()
         self._tell_program(self._announce_ready)
+        if self.objects.not_in_log and self.store is not None:
+            self.store.nursery.start_soon(_replace_log_by_snapshot, self.store.member.replica)
 
     def _announce_ready(self) -> None:
         """Run in the program's thread, so that no tick ends between `isReady()` and `onReady`."""
@@ -396,6 +420,9 @@ class SyncObjHost:
         member = self.store.member
         self._refuse_without_leader(self.store)
         if self._calls and self._under_way is None:
+            if not self._has_sent:
+                self._has_sent = True
+                self._queue_initial_values()
             self._under_way = batch = Batch(self, self._take())
             try:
                 member.write(CallObjects([(a.method, a.arguments) for a in batch.calls]), batch)
@@ -403,6 +430,13 @@ class SyncObjHost:
                 log.warning("calls of replicated methods are refused", reason=str(error))
                 batch.fail(FAIL_REASON.REQUEST_DENIED)
                 member.reactor.call_soon(self.answered)
+
+    def _queue_initial_values(self) -> None:
+        calls = self.objects.calls_to_record_initial_values()
+        with self._lock:
+            for method, arguments in reversed(calls):
+                self._calls.appendleft(PendingCall(method, arguments, lambda result, reason: None))
+                self._bytes += len(arguments)
 
     def _take(self) -> list[PendingCall]:
         """Take the next calls that fit into one write from the queue."""

@@ -16,11 +16,13 @@ from functools import cache
 from threading import get_ident
 from typing import Any, Final, Protocol
 
+from crc32c import crc32c
 from pysyncobj.syncobj import SyncObjException
 
 from metadata.store.errors import InvalidRequest
 from metadata.store.operations import REQUEST_BYTES_MAX
-from metadata.syncobj import state_file, states, values
+from metadata.syncobj import initial_values, state_file, states, values
+from metadata.syncobj.initial_values import InitialValues
 from raftlog.cbor_schema import Bytes, Int, Map, SchemaError, tuple_of
 from raftlog.errors import CannotSave, CorruptLog
 from raftlog.interruptions import hidden_signal_exception, raise_if_from_signal
@@ -48,10 +50,21 @@ COMPARED_AFTER: Final = 10_000
 BYTES_A_CALL: Final = 50
 """Members periodically hash their replicated objects to detect divergence. For a large state, they
 do so once per `size / BYTES_A_CALL` method calls, which bounds the average cost per call."""
+INITIAL: Final = "initial"
+"""A call of COMPARE with this named argument has a part of the initial values. Releases before
+0.13.0 ignore such a call."""
+LOST_RESULT: Final = 24
+"""This stands in a batch's results for one that cannot be encoded. It is as long as the `[None]` of
+releases before 0.13.0, because the size of answers decides which sessions expire."""
 OUT_OF_MEMORY: Final = (
-    "a replicated method has raised MemoryError: unless it did on all members, their objects may "
-    "have diverged"
+    "a call of {method} has run out of memory, so this member has stopped. Its next start tries "
+    "the call again: give it more memory. If the call has failed on every member, start them all "
+    'with SyncObjConf(skipCalls=["{call}"]) to go on without it'
 )
+
+
+class ResultLost(SyncObjException):  # type: ignore[misc]
+    """A replicated method was applied, but its result is of a type that cannot be passed on."""
 
 
 def named(objects: Iterable[object]) -> dict[str, Any]:
@@ -93,7 +106,16 @@ class ObjectTable:
     It implements `machine.ReplicatedObjects`. The objects' methods run in `Loop.thread`.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, skipped: Iterable[str] = ()) -> None:
+        """`skipped` names calls that are not applied, as the error OUT_OF_MEMORY shows them."""
+        self._skipped = frozenset(skipped)
+        self.initial: InitialValues = {}
+        """The values from which the objects begin, from `note_initial_values` on."""
+        self.not_in_log: set[tuple[str, str]] = set()
+        """The objects and attributes whose initial values only this member's directory has. A new
+        member with this program would apply the log to other values."""
+        self._assembly: initial_values.Assembly | None = initial_values.Assembly()
+        """None once the state no longer depends on the initial values in the log."""
         self.applied = 0
         """The number of applied calls."""
         self.version = 0
@@ -165,12 +187,48 @@ class ObjectTable:
         """Return whether the calling thread is running a replicated method."""
         return self._applying == get_ident()
 
+    # --- initial values
+
+    def note_initial_values(self) -> None:
+        """Note what the constructors have set. Call this after `check`."""
+        self.initial = initial_values.encoded(
+            {name: target._serialize() for name, target in self._objects.items()}
+        )
+
+    def begin_from(self, recorded: InitialValues) -> None:
+        """Replace initial values by those that were recorded, before the first call."""
+        for name, own in self.initial.items():
+            for attribute, value in recorded.get(name, {}).items():
+                if own.get(attribute, value) != value:
+                    log.info("an initial value stays as it was", attribute=f"{name}.{attribute}")
+                    self._objects[name]._deserialize({attribute: values.decode_own(value)})
+                    own[attribute] = value
+                    self.not_in_log.add((name, attribute))
+
+    def calls_to_record_initial_values(self) -> list[tuple[str, bytes]]:
+        """Return the calls that must precede the first one, or none if it is too late for them."""
+        if self._assembly is None:
+            return []
+        parts = initial_values.parts_of(self.initial)
+        return [(COMPARE, encode_arguments((-1, {}), {INITIAL: [*part]})) for part in parts]
+
+    def _collect_initial_values(self, part: object) -> None:
+        try:
+            recorded = None if self._assembly is None else self._assembly.add(part)
+        except (SchemaError, ValueError) as error:
+            raise_if_from_signal(error)
+            return
+        if recorded is not None:
+            self._assembly = None
+            self.begin_from(recorded)
+            self.not_in_log -= {(name, each) for name, own in recorded.items() for each in own}
+
     # --- for `StoreMachine`
 
     def call(self, calls: Sequence[Sequence[Any]]) -> bytes:
         """Apply a committed batch of (method name, encoded arguments) calls, and return their
         encoded results, which `results_of` decodes. Raises CorruptLog if this program lacks one of
-        the methods.
+        the methods, or if one runs out of memory.
 
         If a signal handler interrupts a method, its exception is raised here. Only this member has
         got it, so it is no result, and the objects must not be used any more.
@@ -180,31 +238,35 @@ class ObjectTable:
             [self._call(method, arguments, earlier) for method, arguments in calls]
         )
 
-    def _call(self, method: str, arguments: bytes, earlier: BaseException | None) -> list[Any]:
-        """Apply one call, and return [result], or [name, arguments] of its exception. `earlier` is
-        the exception that the program was handling before."""
+    def _call(self, method: str, arguments: bytes, earlier: BaseException | None) -> object:
+        """Apply one call, and return [result], LOST_RESULT, or [name, arguments] of its exception.
+        `earlier` is the exception that the program was handling before."""
         if method in OWN_METHODS:
             return self._own(method, arguments)
         if method not in self._methods:
             raise CorruptLog(f"this program has no method {method}: start a version that has it")
-        has_begun = False
+        self._assembly = None
         try:
-            positional, named = _read_arguments(arguments)
-            has_begun = True
-            result = [_carried(method, self._run(method, positional, named))]
+            if self._skipped and self._id_of(method, arguments) in self._skipped:
+                log.warning("a call is skipped, as skipCalls demands", method=method)
+                raise InvalidRequest("the call was not applied: it is listed in skipCalls")
+            result = _carried(method, self._run(method, *_read_arguments(arguments)))
         except BaseException as error:
             if (interruption := hidden_signal_exception(error, earlier)) is not None:
                 raise interruption from interruption.__cause__
-            if isinstance(error, MemoryError):
-                if not has_begun:
-                    raise
-                log.error(OUT_OF_MEMORY, method=method)
+            if issubclass(type(error), MemoryError):  # It is no result: others may have enough.
+                call = self._id_of(method, arguments)
+                raise CorruptLog(OUT_OF_MEMORY.format(method=method, call=call)) from None
             result = _failure(error)
         self.applied += 1
         if self.applied == self._compare_at:
             self._digest()
         # When the count of calls is a power of two, also check that the state can be replicated.
         return result if self.applied & (self.applied - 1) else self._state_problem() or result
+
+    def _id_of(self, method: str, arguments: bytes) -> str:
+        """Name the next call. The checksum keeps the name from fitting a call of another log."""
+        return f"{self.applied + 1}-{crc32c(arguments, crc32c(method.encode())):08x}"
 
     def _run(self, method: str, positional: Sequence[Any], named: dict[str, Any]) -> Any:
         try:
@@ -235,7 +297,10 @@ class ObjectTable:
             states.check(name, target._serialize(), seen)
 
     def _own(self, method: str, arguments: bytes) -> list[Any]:
-        positional, _ = _read_arguments(arguments)
+        positional, named = _read_arguments(arguments)
+        if INITIAL in named:
+            self._collect_initial_values(named[INITIAL])
+            return [None]
         try:
             checked = OWN_METHODS[method].unpack([*positional])
         except SchemaError:
@@ -278,6 +343,8 @@ class ObjectTable:
             )
 
     def _set(self, found: dict[str, dict[str, Any]]) -> None:
+        self._assembly = None
+        self.not_in_log.clear()
         for name, state in found.items():
             if name not in self._objects:
                 raise CorruptLog(f"this program has no {name}: start it with the same objects")
@@ -378,17 +445,13 @@ def _failure(error: BaseException) -> list[Any]:
     return [type(error).__name__, _arguments_of(error)]
 
 
-def _carried(method: str, result: object) -> Any:
+def _carried(method: str, result: object) -> object:
     try:
-        return values.copy(result, RESULT_DEPTH_MAX)
+        return [values.copy(result, RESULT_DEPTH_MAX)]
     except (TypeError, ValueError) as error:
         raise_if_from_signal(error)
-        log.warning(
-            "a result that cannot be replicated was replaced by None",
-            method=method,
-            reason=str(error),
-        )
-        return None
+        log.warning("a call's result cannot be passed on", method=method, reason=str(error))
+        return LOST_RESULT
 
 
 def _arguments_of(error: BaseException) -> list[Any]:
@@ -408,9 +471,19 @@ def _text_of(error: BaseException) -> str:
 
 def results_of(answer: bytes) -> list[Any]:
     """Decode the results of a batch of calls. A call that failed yields a `Raised`."""
-    return [
-        each[0] if len(each) == 1 else Raised(_error(*each)) for each in values.decode_own(answer)
-    ]
+    return [_result(each) for each in values.decode_own(answer)]
+
+
+def _result(encoded: Any) -> Any:
+    if encoded == LOST_RESULT:
+        return Raised(
+            ResultLost(
+                "the call was applied, so do not repeat it, but its result cannot be passed on. "
+                f"Let the method return only {values.SUPPORTED}, nested at most {RESULT_DEPTH_MAX} "
+                "deep. The log names the method and the type"
+            )
+        )
+    return encoded[0] if len(encoded) == 1 else Raised(_error(*encoded))
 
 
 def _error(name: str, arguments: list[Any]) -> Exception:

@@ -1,4 +1,4 @@
-"""The file format in which `migration` exports a program's state."""
+"""The file format in which `migration` exports a program's state, and `initial_values` keeps it."""
 
 from __future__ import annotations
 
@@ -11,6 +11,8 @@ from metadata.store.snapshots import CRC_BYTES, unsealed
 from metadata.syncobj import values
 
 MAGIC: Final = b"quorate objects 1\n"
+PART_BYTES: Final = 512 * 1024
+"""A state is sent through the log in parts of this size."""
 
 
 def encode(version: int, states: Mapping[str, Mapping[str, Any]]) -> bytes:
@@ -23,3 +25,8 @@ def decode(file: bytes) -> tuple[int, dict[str, dict[str, Any]]]:
     """Return a state file's code version and objects' attributes. Raise ValueError if damaged."""
     version, states = values.decode_own(unsealed(MAGIC, file))
     return version, states
+
+
+def parts_of(file: bytes) -> list[bytes]:
+    """Split a file for the log."""
+    return [file[at : at + PART_BYTES] for at in range(0, len(file), PART_BYTES)]

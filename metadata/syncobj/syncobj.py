@@ -14,7 +14,7 @@ from contextlib import suppress
 from functools import cache, partial, wraps
 from ipaddress import IPv6Address
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from pysyncobj import config
 from pysyncobj.node import Node, TCPNode
@@ -24,6 +24,7 @@ from metadata.host.member import LocalStore
 from metadata.store.arguments import (
     InvalidOption,
     flag,
+    listed,
     number,
     path,
     text_option,
@@ -36,21 +37,20 @@ from metadata.syncobj import state_file
 from metadata.syncobj.host import MemberLocation, OnDone, SyncObjHost, tell
 from metadata.syncobj.objects import REPLACE, SET_VERSION, ObjectTable, named, versions_of
 from raftlog.addresses import is_loopback, normal, split
+from raftlog.disk.properties import FILE_NAME as PROPERTIES
 from raftlog.errors import Misconfigured
 from raftlog.logs import get_logger
 
 log = get_logger()
 
 FAIL_REASON = config.FAIL_REASON
-PART_BYTES: Final = 512 * 1024
-"""A restored state is sent through the log in parts of this size."""
 
 
 class SyncObjConf(config.SyncObjConf):  # type: ignore[misc]
     """PySyncObj's settings, some without effect here, plus those of quorate."""
 
     def __init__(self, **settings: Any) -> None:
-        """Accept PySyncObj's settings, and four new ones.
+        """Accept PySyncObj's settings, and five new ones.
 
         `directory` is where this member keeps its data; by default beside `journalFile` or
         `fullDumpFile`, or in the working directory. `fsync=False` does not wait for the disk, so a
@@ -59,18 +59,23 @@ class SyncObjConf(config.SyncObjConf):  # type: ignore[misc]
         A member that does not listen on loopback needs a `password`, which also encrypts the
         traffic. `unsafeOpen=True` lets it start without one. With `passwordOptional=True`, members
         without a password are accepted too, while a running cluster gets its first one.
+
+        `skipCalls` lists calls that have run out of memory on every member, as their error names
+        them. They are not applied.
         """
         super().__init__(**settings)
         self.directory: str | None = settings.get("directory")
         self.fsync: bool = settings.get("fsync", True)
         self.unsafeOpen: bool = settings.get("unsafeOpen", False)
         self.passwordOptional: bool = settings.get("passwordOptional", False)
+        self.skipCalls: Sequence[str] = settings.get("skipCalls", ())
 
     def validate(self) -> None:
         """Validate the settings now, so that the member's thread does not fail or retry forever."""
         super().validate()
         for name in ("fsync", "unsafeOpen", "passwordOptional"):
             flag(name, getattr(self, name))
+        self.skipCalls = listed("skipCalls", self.skipCalls, str, "names of calls")
         text_option("password", self.password)
         if text_option("bindAddress", self.bindAddress):
             normal(self.bindAddress)
@@ -206,7 +211,8 @@ class SyncObj(metaclass=_StartAfterInit):
                 "still run without it. unsafeOpen=True leaves the port open. A password of only "
                 "white space does not count"
             )
-        objects = ObjectTable()
+        _refuse_to_start_empty(conf, conf.directory_of(me))
+        objects = ObjectTable(conf.skipCalls)
         location = MemberLocation(
             conf.directory_of(me), me, [other for other in others if other != me]
         )
@@ -263,6 +269,7 @@ class SyncObj(metaclass=_StartAfterInit):
                 raise TypeError(
                     f"{error}. Set attributes that are not replicated before super().__init__()"
                 ) from error
+            self.__objects.note_initial_values()
             self.__host.loop.start()
 
     def _serialize(self) -> dict[str, Any]:
@@ -276,8 +283,7 @@ class SyncObj(metaclass=_StartAfterInit):
     def _replace_state(self, file: bytes, timeout: float | None) -> None:
         """Replace the state of all objects, for `migration.restore`."""
         self.__objects.check_that_it_fits(*state_file.decode(file))
-        parts = [file[at : at + PART_BYTES] for at in range(0, len(file), PART_BYTES)]
-        for position, part in enumerate([*parts, b""]):
+        for position, part in enumerate([*state_file.parts_of(file), b""]):
             self.__wait(REPLACE, (position, part), {}, timeout)
 
     def _call(
@@ -522,6 +528,20 @@ class SyncObj(metaclass=_StartAfterInit):
     def printStatus(self) -> None:
         for name, value in self.getStatus().items():
             log.info(name, value=str(value))
+
+
+def _refuse_to_start_empty(conf: SyncObjConf, directory: str) -> None:
+    """Raise Misconfigured at a member's first start, if PySyncObj has left its state here."""
+    files = [Path(each) for each in (conf.journalFile, conf.fullDumpFile) if each]
+    found = [str(each) for each in files if each.is_file() and each.stat().st_size]
+    if found and not Path(directory, PROPERTIES).exists():
+        raise Misconfigured(
+            f"PySyncObj's state is in {' and '.join(found)}, which quorate cannot read, so this "
+            "member would start empty. To keep that state: 1. in the old program, on its leader, "
+            'call quorate.store.syncobj.export(program, "state"); 2. stop all members, and move '
+            "these files away; 3. start the new program; 4. in one of its processes, call "
+            'quorate.store.syncobj.restore(program, "state") before any other call'
+        )
 
 
 def _address(node: str | Node) -> str:

@@ -37,6 +37,9 @@ _FLOAT_BYTES: Final = {0xF9: 2, 0xFA: 4, 0xFB: 8}
 """The size of a CBOR float's payload, by its first byte."""
 SCALARS: Final = frozenset([type(None), bool, int, float, str, bytes])
 _CONTAINERS: Final = frozenset([list, dict, tuple, set, frozenset, deque])
+SUPPORTED: Final = (
+    "None, bool, int, float, str, bytes, and list, dict, tuple, set, frozenset and deque of these"
+)
 _SORTABLE: Final = ({int}, {str}, {bytes})
 
 
@@ -74,10 +77,7 @@ def check(value: object, depth: int = DEPTH_MAX) -> None:
     if kind in SCALARS:
         return
     if kind not in _CONTAINERS:
-        raise TypeError(
-            f"{kind.__qualname__} cannot be replicated, only None, bool, int, float, str, bytes, "
-            "and list, dict, tuple, set, frozenset and deque of these"
-        )
+        raise TypeError(f"{kind.__qualname__} cannot be replicated, only {SUPPORTED}")
     if not depth:
         raise ValueError(f"the value is nested deeper than {DEPTH_MAX} levels, or part of itself")
     _check_all(value, depth)  # type: ignore[arg-type]

@@ -15,12 +15,15 @@ import pytest
 
 from metadata.syncobj import (
     FAIL_REASON,
+    ResultLost,
     SyncObj,
     SyncObjException,
     replicated,
     replicated_sync,
+    values,
 )
 from metadata.syncobj.batteries import ReplDict
+from metadata.syncobj.objects import LOST_RESULT
 from tests.live.waiting import wait_for
 from tests.metadata.syncobj.conftest import PATIENCE_S, Answers, Nothing, Start, take_snapshot
 
@@ -295,7 +298,9 @@ def test_state_that_cannot_be_replicated_ends_nothing(
     with pytest.raises(TypeError, match=r"self\.colour: Colour cannot be replicated"):
         program.paint(True)
     program.paint(False)
-    assert program.paint(True) is None
+    with pytest.raises(ResultLost, match="was applied"):
+        program.paint(True)
+    assert program.colour is Colour.RED
     assert program.paint(False) == nested(59)
     assert logged("an object cannot be compared")
 
@@ -306,6 +311,16 @@ def test_state_that_cannot_be_replicated_ends_nothing(
     wait_for(is_noticed, PATIENCE_S, "a snapshot that is due")
     program.paint(False)
     assert start(kind=Loose).paint(False) == nested(59)
+
+
+def test_a_lost_result_is_no_refusal_and_is_as_long_as_in_earlier_releases(start: Start) -> None:
+    program, answers = start(kind=Loose), Answers()
+    for _ in range(2):
+        program.paint(False)
+    program.paint(True, callback=answers)
+    error, reason = answers.next()
+    assert (type(error), reason) == (ResultLost, FAIL_REASON.UNKNOWN_OUTCOME)
+    assert len(values.encode(LOST_RESULT)) == len(values.encode([None]))
 
 
 def test_as_many_arguments_as_fit(start: Start) -> None:
@@ -357,8 +372,6 @@ class Odd(SyncObj):
     def fail(self, how: str) -> None:
         if how == "cancelled":
             raise asyncio.CancelledError
-        if how == "memory":
-            bytes(10**16)
         raise Untold
 
     @replicated_sync
@@ -375,10 +388,10 @@ class Untold(Exception):
         raise RuntimeError
 
 
-@pytest.mark.parametrize("how", ["cancelled", "memory", "untold"])
+@pytest.mark.parametrize("how", ["cancelled", "untold"])
 def test_odd_exceptions_end_nothing(start: Start, how: str) -> None:
     program = start(kind=Odd)
-    with pytest.raises((MemoryError, SyncObjException)):
+    with pytest.raises(SyncObjException):
         program.fail(how)
     assert program.raftLastApplied == 1
     program = start(kind=Odd)

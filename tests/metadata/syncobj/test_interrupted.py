@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 import time
 from itertools import count
@@ -9,7 +10,8 @@ from itertools import count
 import pytest
 
 from metadata.syncobj import FAIL_REASON, SyncObj, SyncObjException, replicated
-from metadata.syncobj.objects import OUT_OF_MEMORY, ObjectTable
+from metadata.syncobj.objects import ObjectTable
+from tests.live.waiting import wait_for
 from tests.metadata.syncobj.conftest import PATIENCE_S
 from tests.raftlog.signals import InterruptedLock, LineInterrupter, TimeLimit, raise_in_handler
 
@@ -28,6 +30,12 @@ class Twins(SyncObj):
         self.first += 1
         if STEPS:
             STEPS.pop()()
+        self.second += 1
+
+    @replicated
+    def allocate(self, size):
+        self.first += 1
+        bytes(size)
         self.second += 1
 
 
@@ -120,13 +128,49 @@ def test_a_method_s_own_exit_is_its_result_even_while_the_program_handles_a_sign
     assert answer_of(program) == (None, FAIL_REASON.SUCCESS)
 
 
-def test_a_method_s_memory_error_is_its_result_and_is_logged(start, logged):
-    program = start(kind=Twins)
+def failure_of(program):
+    def stopped():
+        if not program.conf.autoTick:
+            program.doTick(0.05)
+        try:
+            return program.waitReady()
+        except SyncObjException as error:
+            return str(error)
+
+    return wait_for(stopped, PATIENCE_S, "the member's end")
+
+
+@pytest.mark.parametrize("auto_tick", [True, False])
+def test_a_member_without_memory_stops_and_tries_the_call_at_its_next_start(start, auto_tick):
+    program, answers = start(kind=Twins, autoTick=auto_tick), []
     STEPS.append(lambda: bytes(2**60))
+    program.count(callback=lambda *answer: answers.append(answer))
+    assert "count_v0 has run out of memory" in failure_of(program)
+    assert not program.isReady()
+    start.end()
+    assert answers == [(None, FAIL_REASON.UNKNOWN_OUTCOME)]
+    program = start(kind=Twins)
+    assert (program.first, program.second) == (1, 1)
+
+
+def test_the_mutant_that_takes_a_lack_of_memory_for_a_result_is_caught(start, monkeypatch):
+    monkeypatch.setattr("metadata.syncobj.objects.MemoryError", (), raising=False)
     with pytest.raises(MemoryError):
-        program.count(sync=True)
-    assert logged(OUT_OF_MEMORY)
-    program.count(sync=True)
+        test_a_call_for_which_nobody_has_memory_can_be_skipped_as_the_error_says(start)
+
+
+def test_a_call_for_which_nobody_has_memory_can_be_skipped_as_the_error_says(start):
+    program = start(kind=Twins)
+    program.allocate(1, sync=True)
+    with pytest.raises(SyncObjException, match="skipCalls"):
+        program.allocate(2**60, sync=True)
+    error = failure_of(program)
+    (call,) = re.findall(r'skipCalls=\["(.*?)"\]', error)
+    assert failure_of(start(kind=Twins, onReady=None, skipCalls=["2-00000000"])) == error
+    for calls in (1, 2):
+        program = start(kind=Twins, skipCalls=[call])
+        assert (program.first, program.second) == (calls, calls)
+        program.allocate(1, sync=True)
 
 
 def test_a_callback_may_destroy_the_member(start):

@@ -9,8 +9,9 @@ import pysyncobj
 import pytest
 from pysyncobj.batteries import ReplCounter, ReplDict, ReplLockManager, ReplSet
 
-from metadata.syncobj import SyncObj, export, replicated, restore
+from metadata.syncobj import SyncObj, SyncObjConf, export, replicated, restore
 from raftlog import free_ports
+from raftlog.errors import Misconfigured
 from tests.metadata.syncobj.conftest import Start, two_members
 
 
@@ -104,3 +105,19 @@ def test_a_wrong_file_is_not_read_whole(size: int, cause: str, tmp_path: Path) -
     nobody: Any = None
     with pytest.raises(ValueError, match=cause):
         restore(nobody, tmp_path / "wrong")
+
+
+@pytest.mark.parametrize("setting", ["journalFile", "fullDumpFile"])
+def test_a_first_start_beside_pysyncobj_s_files_is_refused(setting: str, tmp_path: Path) -> None:
+    address, file = f"127.0.0.1:{free_ports.pick(1)[0]}", tmp_path / "old"
+    conf = SyncObjConf(fsync=False, **{setting: str(file)})
+    file.write_bytes(b"state")
+    with pytest.raises(Misconfigured, match=r"old, .*export.*move.*start.*restore"):
+        SyncObj(address, [], conf)
+    assert [*tmp_path.iterdir()] == [file]
+    for count, content in enumerate([b"", b"state"], 1):  # A member with a directory starts.
+        file.write_bytes(content)
+        counter = ReplCounter()
+        program = SyncObj(address, [], conf, [counter])
+        assert counter.inc(sync=True) == count
+        program.destroy_synchronous()

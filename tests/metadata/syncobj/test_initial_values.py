@@ -1,0 +1,133 @@
+"""A new release's initial values do not change an acknowledged state."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+
+from metadata.syncobj import SyncObj, SyncObjException, initial_values, replicated_sync, state_file
+from metadata.syncobj.objects import REPLACE, ObjectTable, encode_arguments
+from tests.live.waiting import wait_for
+from tests.metadata.syncobj.conftest import PATIENCE_S
+
+
+class Account(SyncObj):
+    def __init__(self, *arguments, **initial):
+        super().__init__(*arguments)
+        vars(self).update(initial)
+
+    @replicated_sync
+    def spend(self, name, amount):
+        vars(self)[name] -= amount
+        return vars(self)[name]
+
+
+def release(**initial):
+    return partial(Account, **initial)
+
+
+@pytest.fixture
+def file(tmp_path):
+    return tmp_path / "member" / initial_values.FILE_NAME
+
+
+def test_the_directory_keeps_those_of_each_release(start):
+    assert start(kind=release(credit=100)).spend("credit", 30) == 70
+    assert start(kind=release(credit=500, bonus=10)).spend("bonus", 3) == 7
+    program = start(kind=release(credit=900, bonus=50))
+    assert (program.credit, program.bonus) == (70, 7)
+
+
+def test_the_log_has_them_for_a_member_that_joins_later(start, file, monkeypatch):
+    monkeypatch.setattr(state_file, "PART_BYTES", 10)
+    start(kind=release(credit=100)).spend("credit", 30)
+    file.unlink()
+    program = start(kind=release(credit=500))
+    assert program.credit == 70
+    assert not program._SyncObj__objects.not_in_log
+
+
+def test_a_directory_of_an_earlier_release_opens_as_it_is_and_keeps_them(start, file):
+    with pytest.MonkeyPatch.context() as earlier:
+        earlier.setattr(ObjectTable, "calls_to_record_initial_values", lambda objects: [])
+        start(kind=release(credit=100)).spend("credit", 30)
+    file.unlink()
+    program = start(kind=release(credit=100), onReady=None)  # It calls before it has caught up.
+    assert program.spend("credit", 30) == 40
+    program = start(kind=release(credit=500))
+    assert program.credit == 40
+    log = program._SyncObj__host.store.member.replica.log
+    wait_for(lambda: log.snapshot().position.index, PATIENCE_S, "a snapshot for new members")
+
+
+def test_a_damaged_file_is_named(start, file):
+    start(kind=release(credit=100))
+    file.write_bytes(file.read_bytes()[:-1])
+    program = start(kind=release(credit=500), onReady=None)
+    with pytest.raises(SyncObjException, match="initial-values is damaged"):
+        wait_for(program.waitReady, PATIENCE_S, "the member's end")
+
+
+def test_a_directory_that_has_never_been_a_member_takes_new_ones(tmp_path):
+    for own in ({"self": {"credit": b"1"}}, {"self": {"credit": b"5"}}):
+        assert initial_values.recorded_in(str(tmp_path), own, sync=False) == own
+
+
+class Plain:
+    def __init__(self, credit):
+        self.credit = credit
+
+    def _serialize(self):
+        return dict(vars(self))
+
+    def _deserialize(self, data):
+        vars(self).update(data)
+
+
+def table_of(target):
+    table = ObjectTable()
+    table.add("self", target)
+    table.note_initial_values()
+    return table
+
+
+def test_the_first_whole_record_counts(monkeypatch):
+    monkeypatch.setattr(state_file, "PART_BYTES", 10)
+    first, second = (table_of(Plain(n)).calls_to_record_initial_values() for n in (101, 102))
+    table_of(target := Plain(103)).call([*second[:-1], *first, second[-1]])
+    assert target.credit == 101
+
+
+@pytest.mark.parametrize("how", ["restore", "snapshot"])
+def test_a_record_does_not_replace_a_state_that_was_loaded(how):
+    table = table_of(target := Plain(1))
+    if how == "snapshot":
+        table.restore(table_of(Plain(70)).captured())
+    else:
+        parts = enumerate([state_file.encode(0, {"self": {"credit": 70}}), b""])
+        table.call([(REPLACE, encode_arguments(part, {})) for part in parts])
+    table.call(table_of(Plain(2)).calls_to_record_initial_values())
+    assert target.credit == 70
+
+
+@pytest.mark.parametrize(
+    ("place", "mistake", "test"),
+    [
+        (
+            "metadata.syncobj.host.recorded_in",
+            lambda directory, own, sync: own,
+            lambda start, *_: test_the_directory_keeps_those_of_each_release(start),
+        ),
+        (
+            "metadata.syncobj.host.SyncObjHost._queue_initial_values",
+            lambda host: None,
+            test_the_log_has_them_for_a_member_that_joins_later,
+        ),
+    ],
+    ids=["the directory does not keep them", "the log does not have them"],
+)
+def test_a_mutant_is_caught(place, mistake, test, start, file, monkeypatch):
+    monkeypatch.setattr(place, mistake)
+    with pytest.raises(AssertionError):
+        test(start, file, monkeypatch)
