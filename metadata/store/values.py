@@ -261,8 +261,9 @@ def span(
 def narrowed_span(prefix: Key | None, start: Key | None, end: Key | None) -> tuple[bytes, bytes]:
     """Return the range of the keys that have the prefix and also lie from `start` to before `end`.
     None does not limit."""
-    lows, highs = zip(span(None, prefix, None, None), span(None, None, start, end), strict=True)
-    return max(lows), min(filter(None, highs), default=b"")
+    low, high = span(None, prefix, None, None)
+    first, stop = span(None, None, start, end)
+    return max(low, first), min(filter(None, (high, stop)), default=b"")
 
 
 def key_values(found: Iterable[Row]) -> list[KeyValue]:

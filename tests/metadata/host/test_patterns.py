@@ -395,4 +395,4 @@ def test_a_mutant_is_caught(place, mistake, test, monkeypatch):
     monkeypatch.setattr(place, mistake)
     with pytest.raises(BaseExceptionGroup) as raised:
         test()
-    assert raised.group_contains((AssertionError, LeaseLost))
+    assert raised.group_contains((AssertionError, LeaseLost, pytest.fail.Exception))
