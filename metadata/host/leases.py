@@ -60,7 +60,7 @@ class Lease:
     )
 
     def __init__(
-        self, store: LeaseStore, ttl: int, scope: trio.CancelScope, shared: Lease | None = None
+        self, ttl: int, scope: trio.CancelScope, store: object = None, shared: Lease | None = None
     ) -> None:
         self.id: int = new_id() if shared is None else shared.id
         self.ttl = ttl
@@ -111,7 +111,7 @@ class Lease:
         return self._shared or self
 
     def _share(self, scope: trio.CancelScope, left: trio.Event) -> Lease:
-        share = Lease(self._store, self.ttl, scope, self)
+        share = Lease(self.ttl, scope, self._store, self)
         share._until = scope.deadline = self._until
         self._shares[share] = left
         self._share_count += 1
@@ -138,7 +138,7 @@ class Lease:
 @asynccontextmanager
 async def keep(store: LeaseStore, ttl: int, statement: Statement) -> AsyncIterator[Lease]:
     with trio.CancelScope() as scope:
-        lease = Lease(store, ttl, scope)
+        lease = Lease(ttl, scope, store)
         since = trio.current_time()
         await store._write(Grant(lease.id, ttl))
         lease.prove(since)

@@ -78,7 +78,7 @@ def parts_of(own: InitialValues) -> list[tuple[int, int, int, bytes]]:
     return [(checksum, number, len(parts), part) for number, part in enumerate(parts)]
 
 
-class Assembly:
+class PartialRecords:
     """Collects the parts of records from the log."""
 
     def __init__(self) -> None:

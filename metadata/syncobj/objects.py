@@ -114,7 +114,7 @@ class ObjectTable:
         self.not_in_log: set[tuple[str, str]] = set()
         """The objects and attributes whose initial values only this member's directory has. A new
         member with this program would apply the log to other values."""
-        self._assembly: initial_values.Assembly | None = initial_values.Assembly()
+        self._records: initial_values.PartialRecords | None = initial_values.PartialRecords()
         """None once the state no longer depends on the initial values in the log."""
         self.applied = 0
         """The number of applied calls."""
@@ -207,19 +207,19 @@ class ObjectTable:
 
     def calls_to_record_initial_values(self) -> list[tuple[str, bytes]]:
         """Return the calls that must precede the first one, or none if it is too late for them."""
-        if self._assembly is None:
+        if self._records is None:
             return []
         parts = initial_values.parts_of(self.initial)
         return [(COMPARE, encode_arguments((-1, {}), {INITIAL: [*part]})) for part in parts]
 
     def _collect_initial_values(self, part: object) -> None:
         try:
-            recorded = None if self._assembly is None else self._assembly.add(part)
+            recorded = None if self._records is None else self._records.add(part)
         except (SchemaError, ValueError) as error:
             raise_if_from_signal(error)
             return
         if recorded is not None:
-            self._assembly = None
+            self._records = None
             self.begin_from(recorded)
             self.not_in_log -= {(name, each) for name, own in recorded.items() for each in own}
 
@@ -245,7 +245,7 @@ class ObjectTable:
             return self._own(method, arguments)
         if method not in self._methods:
             raise CorruptLog(f"this program has no method {method}: start a version that has it")
-        self._assembly = None
+        self._records = None
         try:
             if self._skipped and self._id_of(method, arguments) in self._skipped:
                 log.warning("a call is skipped, as skipCalls demands", method=method)
@@ -343,7 +343,7 @@ class ObjectTable:
             )
 
     def _set(self, found: dict[str, dict[str, Any]]) -> None:
-        self._assembly = None
+        self._records = None
         self.not_in_log.clear()
         for name, state in found.items():
             if name not in self._objects:

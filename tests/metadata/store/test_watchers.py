@@ -169,3 +169,13 @@ def test_a_write_looks_at_few_of_the_ranges_that_it_does_not_concern(shape, orde
     watchers.applied()
     assert not woken
     assert len(looks) < 30
+
+
+def test_the_mutant_whose_search_skips_a_block_is_caught(monkeypatch):
+    def search(*arguments, search=history_index.HistoryIndex.search):
+        found, stop = search(*arguments)
+        return found, stop + history_index.BLOCK_VERSIONS
+
+    monkeypatch.setattr(history_index.HistoryIndex, "search", search)
+    with pytest.raises(AssertionError):
+        test_a_resumed_watch_gets_what_each_revision_has_for_it(0, monkeypatch)

@@ -154,7 +154,7 @@ def test_a_member_without_memory_stops_and_tries_the_call_at_its_next_start(star
 
 
 def test_the_mutant_that_takes_a_lack_of_memory_for_a_result_is_caught(start, monkeypatch):
-    monkeypatch.setattr("metadata.syncobj.objects.MemoryError", (), raising=False)
+    monkeypatch.setitem(ObjectTable.call.__globals__, "MemoryError", ())
     with pytest.raises(MemoryError):
         test_a_call_for_which_nobody_has_memory_can_be_skipped_as_the_error_says(start)
 
