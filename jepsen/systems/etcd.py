@@ -91,6 +91,15 @@ class Etcd(Processes):
         self._ask_any(others, lambda keys: keys.replace_member(f"http://{self.for_peers(node)}"))
         self._replaced.add(node)
 
+    def ended(self) -> list[tuple[int, str]]:
+        """Leave out a new member that has not joined yet. It exits by design if a fault keeps it
+        from reaching the others, and the heal starts it again."""
+        return [(node, how) for node, how in super().ended() if not self._is_joining(node)]
+
+    def _is_joining(self, node: int) -> bool:
+        wal = self.data_directory(node) / "member" / "wal"
+        return node in self._replaced and self.links.is_local and not wal.exists()
+
     def _ask_any(self, nodes: Sequence[int], ask: Callable[[EtcdKeys], T]) -> T:
         """Call `ask` on each of these nodes until one succeeds. Raise the last error if none
         does."""

@@ -10,6 +10,7 @@ import pytest
 from jepsen.clients import reassignments
 from jepsen.clients.client import Failed, Unknown
 from jepsen.systems import brokers, quorate
+from jepsen.systems.etcd import Etcd
 from jepsen.systems.processes import Processes
 from jepsen.systems.quorate import Quorate
 
@@ -127,3 +128,16 @@ def test_partitions_return_to_all_brokers_at_the_heal(cluster: SleepingBrokers) 
     cluster.heal()
     cluster.heal()
     assert [name for name, _ in cluster.asked] == ["scatter", "spread"]
+
+
+def test_a_new_member_of_etcd_may_exit_only_until_it_has_joined(tmp_path, monkeypatch):
+    monkeypatch.setattr(Processes, "ended", lambda self: [(1, "exit 1"), (2, "exit 1")])
+    monkeypatch.setattr(Etcd, "_ask_any", lambda self, nodes, ask: None)
+    system = Etcd(tmp_path)
+    try:
+        system.change_members(1)
+        assert system.ended() == [(2, "exit 1")]
+        (tmp_path / "1" / "member" / "wal").mkdir(parents=True)
+        assert len(system.ended()) == 2
+    finally:
+        system.stop()
