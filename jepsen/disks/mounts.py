@@ -19,6 +19,8 @@ from functools import cache
 from pathlib import Path
 from typing import Final, TypeVar
 
+from raftlog.system import mount_namespace
+
 T = TypeVar("T")
 BUSY_S: Final = 20.0
 POLL_S: Final = 0.02
@@ -103,22 +105,18 @@ class MountedImage:
 
 
 @cache
-def own_namespace() -> int:
+def _own_namespace() -> int | None:
     """Move this thread to a new mount namespace for good, and return the namespace's id.
 
     The threads and processes that it starts from now on are in there too.
     """
     _call("unshare", _CLONE_NEWNS)
     _call("mount", None, b"/", None, ctypes.c_ulong(_MS_REC | _MS_SLAVE), None)
-    return _namespace()
-
-
-def _namespace() -> int:
-    return os.stat("/proc/thread-self/ns/mnt").st_ino
+    return mount_namespace()
 
 
 def _require_own_namespace() -> None:
-    if own_namespace() != _namespace():
+    if _own_namespace() != mount_namespace():
         raise OSError("this thread is older than the run, and cannot see the run's mounts")
 
 

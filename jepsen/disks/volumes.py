@@ -6,7 +6,6 @@ import logging
 import os
 import shutil
 import subprocess
-import sys
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
@@ -16,6 +15,7 @@ from typing import Final, NamedTuple
 
 from jepsen.clients.client import Unsuitable
 from jepsen.disks.mounts import MountedImage
+from raftlog.system import mount_namespace
 
 IMAGE_BYTES: Final = 16 << 30
 """An image is sparse, so it takes only the space that its node has written to."""
@@ -198,7 +198,7 @@ class Volumes:
 
 def missing(directory: Path) -> str:
     """Return why this machine cannot have volumes in `directory`, or "" if a trial succeeds."""
-    if sys.platform != "linux" or os.geteuid() != 0:
+    if mount_namespace() is None or os.geteuid() != 0:
         return "only root on Linux can mount the nodes' data directories"
     if shutil.which(MKFS[0]) is None:
         return f"not installed: {MKFS[0]} (Debian: e2fsprogs)"

@@ -61,6 +61,7 @@ try:
         cpu_throttling,
         describe,
         exit_descriptor,
+        mount_namespace,
         start_time,
     )
     from raftlog.system.service_manager import NotifySocket, notify
@@ -102,6 +103,7 @@ __all__ = [
     "lowest_ephemeral_port",
     "memory_file_system",
     "memory_used",
+    "mount_namespace",
     "notify",
     "open_alarm",
     "open_descriptors",

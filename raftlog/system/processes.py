@@ -32,6 +32,14 @@ def can_preload() -> bool:
     return sys.platform != "darwin"
 
 
+def mount_namespace() -> int | None:
+    """Return the id of this thread's mount namespace, or None on a system that has none."""
+    try:
+        return os.stat("/proc/thread-self/ns/mnt").st_ino
+    except OSError:
+        return None
+
+
 def exit_descriptor(pid: int) -> int | None:
     """Open a pidfd, which becomes readable when the child exits. If it is None, poll the child."""
     try:
