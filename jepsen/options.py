@@ -109,6 +109,12 @@ def configured(adapter: type[T], given: Mapping[str, str]) -> type[T]:
     return cast(type[T], type(adapter.__name__, (adapter,), values))
 
 
+def secret_values(adapter: type, given: Mapping[str, str]) -> list[str]:
+    """Return the values of the adapter's secret options, as given or by default."""
+    options = declared(adapter).items()
+    return [given.get(name, str(option.default)) for name, option in options if option.secret]
+
+
 def recorded(adapter: type, given: Mapping[str, str]) -> dict[str, Any]:
     """Return the values of an adapter's options as they are saved in a test's `results.json`. A
     secret option, such as a password, is masked if the user gave it, and otherwise left out.

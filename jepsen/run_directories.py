@@ -55,5 +55,6 @@ def read_results(directory: Path) -> dict[str, Any]:
 
 def runs(store: Path) -> Iterator[Path]:
     """Iterate over the directories of all stored runs, the oldest first."""
-    found = [path.parent for path in store.glob(f"*/*/{RESULTS}") if not path.parent.is_symlink()]
+    folders = (path.parent for path in store.glob(f"*/*/{RESULTS}"))
+    found = [each for each in folders if not (each.is_symlink() or each.parent.is_symlink())]
     return iter(sorted(found, key=lambda path: path.name))

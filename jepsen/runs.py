@@ -13,6 +13,7 @@ import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import asdict, replace
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 from types import MappingProxyType
@@ -36,8 +37,9 @@ from jepsen.live.adapter_calls import AdapterCalls, start_limit_s
 from jepsen.live.not_tried import NOT_TRIED
 from jepsen.live.roles import WRITERS
 from jepsen.live.runner import LivePlan, LiveRun, Watch, has_network
-from jepsen.options import configured, recorded
+from jepsen.options import configured, recorded, secret_values
 from jepsen.remote.logins import Ssh
+from jepsen.reports import bug_report, secrets
 from jepsen.reports.outcomes import WORDS
 from jepsen.reports.report import report
 from jepsen.run_directories import (
@@ -121,6 +123,8 @@ class _Observed(NamedTuple):
     """Statistics on the effects of the other faults, and on tiered storage."""
     client_nodes: list[int]
     """The node that each client process used."""
+    began: datetime
+    """The moment from which the history's times count."""
 
 
 def _ask_class(adapter: type[System], method: str, argument: object, default: T) -> T:
@@ -225,7 +229,7 @@ def make(options: RunOptions, directory: Path, watch: Watch) -> Verdict:
 
 def _conclude(options: RunOptions, directory: Path, observed: _Observed) -> Verdict:
     """Check the history of a run that has ended, and write its results and its report."""
-    left_out, seen, client_nodes = observed
+    left_out, seen, client_nodes, began = observed
     with explained((SYSTEMS[options.system], WORKLOADS[options.workload]), directory):
         verdict = judge(history_of(directory), options.workload, options.consistency_model)
     if left_out:
@@ -241,7 +245,29 @@ def _conclude(options: RunOptions, directory: Path, observed: _Observed) -> Verd
     write_report(directory)
     if verdict.valid and STOP_FAILED not in seen:  # Otherwise a node may still use its files.
         _forget_disks(directory)
+    if not verdict.valid:
+        _write_bug_report(options, directory, began)
     return verdict
+
+
+def _write_bug_report(options: RunOptions, directory: Path, began: datetime) -> None:
+    """Copy what explains the verdict into one folder. A failure is only logged, as for a report."""
+    folder, security = directory / bug_report.FOLDER, options.client_security or ClientSecurity()
+    known = [
+        *secret_values(SYSTEMS[options.system], options.system_options),
+        *secrets.among(recorded(SYSTEMS[options.system], options.system_options)),
+        *secrets.among(security.settings),
+        *secrets.in_environment(),
+    ]
+    try:
+        results = read_results(directory)
+        results = bug_report.write(directory / HISTORY, results, began, secrets.Secrets(known))
+        (folder / RESULTS).write_text(json.dumps(results, indent=1) + "\n")
+    except Exception:
+        log.exception("the bug report of %s failed", directory)
+    else:
+        if (folder / HISTORY).exists():
+            write_report(folder)
 
 
 def _links(options: RunOptions) -> AbstractContextManager[Links]:
@@ -442,7 +468,7 @@ def _observe(
         seen[TIERING] = dict(zip((UPLOADED, READ_BACK), system.tiering(), strict=True))
     if run.stuck:
         calls.dump()
-    return _Observed(left_out, seen, run.client_nodes)
+    return _Observed(left_out, seen, run.client_nodes, run.began)
 
 
 def judge(history: Iterable[Op], workload: str, model: str | None = None) -> Verdict:

@@ -11,7 +11,7 @@ Rules:
 - Keys, values and headers of records are never included, nor the metadata that clients attach to
   offsets. Files in a data directory are listed, not copied, except for `meta.properties` and the
   list of known peers.
-- Values of settings whose name suggests a secret are redacted (`redaction`). A settings file is
+- Values of settings whose name suggests a secret are redacted. A settings file is
   never copied: the bundle has its parsed settings.
 - Everything is limited: each member, the archive, the time for each broker including name lookups,
   the number of brokers and their total time. What fails or is left out is listed in the manifest,

@@ -7,7 +7,7 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, NamedTuple
 
-from cli.debug_bundle import redaction
+from metadata.input import redaction
 from partitions.client import Client, ClientError, FailureStage
 from partitions.tools.admin import connecting, log_dirs, quorum
 from partitions.tools.admin.broker_views import BrokerView, Found

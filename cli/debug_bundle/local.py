@@ -11,13 +11,13 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from cli.debug_bundle import redaction
 from cli.debug_bundle.contents import BundleContents
 from cli.debug_bundle.locations import LocalBroker, read_settings
 from cli.offline.dump.directory import DumpSelection
 from cli.offline.dump.directory import dump as lines
 from cli.offline.dump.readonly import ReadOnlyFile
 from cli.offline.dump.trust import WAL, root_of
+from metadata.input import redaction
 from metadata.input.files import InvalidFile
 from metadata.settings.table import ALIASES, BROKER_CONFIGS
 from partitions.client.dialing import reason_of

@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
-from cli.debug_bundle import redaction
 from cli.debug_bundle.contents import ITEM_BYTES_MAX
+from metadata.input import redaction
 from partitions.client.dialing import reason_of
 from partitions.tools.admin.broker_metrics import get
 from raftlog.addresses import Address

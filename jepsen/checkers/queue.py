@@ -167,6 +167,8 @@ class _Judged:
                 committed = log.writer.get(value) in self._orders.committed
                 if committed and log.start <= log.offset_of[value] <= reached:
                     said = f"was never read, although offset {reached} was"
+                    if log.writer[value] not in self._orders.acknowledged:
+                        said += ". Its transaction was never acknowledged, but partly read"
                     yield "lost-write", f"{self._lose(value)} {said}"
 
     def _torn(self) -> Iterator[Found]:

@@ -9,6 +9,9 @@ of its add, or of the first read that has it. Each element has one of four fates
     lacks it        no                                              never read
     lacks it        yes                                             lost
 
+A lost element whose add was never acknowledged is reported as a "dirty-read" instead: the system
+has broken no promise to the writer, but has shown a reader a write that it then rolled back.
+
 A set may pass all this and still not be `linearizable`. Then the first impossible read is reported
 as "misplaced".
 """
@@ -59,10 +62,18 @@ def judge(history: Iterable[Op], *, linearizable: bool = False) -> Verdict:
         x: (history[added[x]], history[starts[bisect(starts, max(known[x], there.get(x, -1)))]])
         for x in fates["lost"]
     }
+    acknowledged = {add.value for add in adds}
     found = {
         "lost": [
             f"{x!r} of {named(add)} is missing in {named(read)}, and in all later reads"
             for x, (add, read) in lost.items()
+            if x in acknowledged
+        ],
+        "dirty-read": [
+            f"{x!r} of {named(add)} was never acknowledged. It is in {named(history[there[x]])}, "
+            f"but missing in {named(read)}, and in all later reads"
+            for x, (add, read) in lost.items()
+            if x not in acknowledged
         ],
         "stale": [f"{x!r} is missing in {named(history[missing[x]])}" for x in fates["stale"]],
         "duplicated": [f"{x!r} is repeated in {named(history[at])}" for x, at in twice.items()],
@@ -71,7 +82,6 @@ def judge(history: Iterable[Op], *, linearizable: bool = False) -> Verdict:
     if misplaced and not any(found.values()):
         found["misplaced"] = [misplaced]
     verdict = _verdict(added, fates["never-read"], found, linearizable=linearizable)
-    acknowledged = {add.value for add in adds}
     verdict.lose((mention(lost[x][0]), mention(lost[x][1])) for x in lost if x in acknowledged)
     return verdict
 
@@ -81,7 +91,7 @@ def _verdict(
 ) -> Verdict:
     anomalies, counts = collected((name, each) for name in found for each in found[name])
     wrong = anomalies.keys() - (set() if linearizable else {"stale"})
-    seen = len(added) - len(unread) - counts.get("lost", 0)
+    seen = len(added) - len(unread) - counts.get("lost", 0) - counts.get("dirty-read", 0)
     figures = {"added": len(added), "seen": seen, "never-read": unread, "anomalies": counts}
     return Verdict(False if wrong else True if seen else None, anomalies, figures)
 

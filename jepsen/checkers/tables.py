@@ -113,7 +113,8 @@ class Table:
                     self.losses.setdefault((key, offset), (mention(write), mention(op)))
                 name = "lost-deletion" if value is None else "lost-value"
                 found = f"{named(op)}: the last record of key {key} is {last.get(key)}"
-                yield name, f"{found}, but {value!r} was written at offset {offset}"
+                how = "written" if write else "read, though never acknowledged,"
+                yield name, f"{found}, but {value!r} was {how} at offset {offset}"
 
 
 def judge(history: Iterable[Op]) -> Verdict:

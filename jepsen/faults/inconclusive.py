@@ -66,6 +66,27 @@ UNKNOWN_LEADERS: Final = Advice(
 )
 
 
+def no_failover(fault: str) -> Advice:
+    """Return the message for a run in which no partition or pause lasted until the leader was
+    replaced. `fault` is the one that should have."""
+    return Advice(
+        f"no partition or pause outlasted a failover: try --nemesis {fault} --each SECONDS, with "
+        "three times the failover time, and at least three nodes",
+        "you can set or raise failover_s. If the system never replaces a leader by itself, remove "
+        "leader() and failover_s",
+    )
+
+
+def met_no_client(faults: Sequence[str]) -> Advice:
+    """Return the message for a run in which no write succeeded before or during these faults."""
+    return Advice(
+        f"{', '.join(faults)} met no working client, since no write had succeeded after the "
+        "previous heal or the start: see the clients' errors in the history, and raise "
+        "--start-timeout if the system recovers slowly",
+        "let clients connect again after an error",
+    )
+
+
 def never_ran(faults: Sequence[str]) -> Advice:
     """Return the message for a run that is inconclusive because these requested faults were never
     injected. Only `--fail-fast` can cause that."""

@@ -29,6 +29,15 @@ FAILOVERS: Final = 3
 """The failover test cuts the leader off for this multiple of the time that the system needs to
 replace a leader. The other nodes must have time to elect a new one, and then to accept writes that
 conflict with the old leader's."""
+FAILOVER_S_MAX: Final = 30.0
+"""If no other node leads by then, the failover test goes on until one does, up to this many seconds
+in all."""
+FAILOVER_KINDS: Final = ("partition", "pause")
+"""These faults leave the former leader alive, so that it can get in the way of the new one."""
+ISOLATING: Final = ("one", "minority", "unplugged")
+"""With these variants, the leader loses all of a majority, which then has to replace it."""
+PARTIAL: Final = ("unheard", "deaf", "link", "ring", "bridge")
+"""With these variants, a correct system may replace its leader or keep it."""
 AIMED: Final = {
     "partition": ("partition:unheard", "partition:bridge"),
     "pause": ("pause:one",),
@@ -103,6 +112,8 @@ class FaultSet(NamedTuple):
     after_s: float
     faults: Sequence[str]
     lasts_s: float
+    awaits_failover: bool = False
+    """Whether the faults go on beyond `lasts_s`, until they have outlasted a failover."""
 
 
 def fault_sets(
@@ -120,15 +131,30 @@ def at_pace(drawn: Iterable[FaultSet], pace: float) -> Iterator[FaultSet]:
         yield fault_set._replace(after_s=fault_set.after_s / pace, lasts_s=fault_set.lasts_s / pace)
 
 
-def first_partition(failover_s: float | None, pace: float) -> FaultSet:
-    """Schedule a partition that cuts the leader off from its peers for long enough to replace it.
+def failover_fault(names: Sequence[str]) -> str | None:
+    """Return the partition or pause among these faults that is surest to cause a failover.
 
-    Clients still reach the old leader. If the failover time is unknown, the partition lasts as long
-    as the longest random fault.
+    Return None if there is none, or if they leave no majority, or only cut off clients.
+    """
+    parts = (name.partition(":") for name in names)
+    found = [(kind, variant or "one") for kind, _, variant in parts if kind in FAILOVER_KINDS]
+    fit = (f"{k}:{v}" for variants in (ISOLATING, PARTIAL) for k, v in found if v in variants)
+    return next(fit, None)
+
+
+def forces_failover(name: str) -> bool:
+    """Return whether the system has to replace its leader under this partition or pause."""
+    return name.partition(":")[2] in ISOLATING
+
+
+def failover_test(name: str, failover_s: float | None, pace: float) -> FaultSet:
+    """Schedule a partition or a pause that hits the leader for long enough to replace it.
+
+    If the failover time is unknown, it lasts at least as long as the longest random fault.
     """
     if failover_s is None:
-        return FaultSet(CALM_S[0] / pace, [LEADER_CUT_OFF], LASTS_S[1] / pace)
-    return FaultSet(CALM_S[0], [LEADER_CUT_OFF], FAILOVERS * failover_s)
+        return FaultSet(CALM_S[0] / pace, [name], LASTS_S[1] / pace, forces_failover(name))
+    return FaultSet(CALM_S[0], [name], FAILOVERS * failover_s, forces_failover(name))
 
 
 def aimed_faults(

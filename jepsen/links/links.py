@@ -117,14 +117,14 @@ class Links:
     def cut_off(self, nodes: Sequence[int]) -> set[int]:
         """Return the nodes that cannot exchange messages with a majority, themselves included.
 
-        This does not wait for `disturb`, so it must not be called while a fault begins or changes.
+        This does not wait for `disturb`, so the answer may include cuts that are still being made.
         """
         cut = {frozenset(link) for link in self._all("cut")}
         reached = {node: sum({node, other} not in cut for other in nodes) for node in nodes}
         return {node for node in nodes if 2 * reached[node] <= len(nodes)}
 
     def _all(self, effect: Effect) -> frozenset[Link]:
-        met = [links for (each, _), links in self._disturbed.items() if each == effect]
+        met = [links for (each, _), links in self._disturbed.copy().items() if each == effect]
         return frozenset().union(*met)
 
     def _apply(self) -> None:

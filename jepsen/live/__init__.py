@@ -3,7 +3,7 @@
 `runner` runs the clients of a workload while `nemesis` injects faults, and records the history.
 After the heal, each client continues until a write succeeds, and then reads all data. Clients and
 systems block, so `threaded_client` and `adapter_calls` call them in threads, with deadlines.
-Meanwhile, `periodic_check` checks the history, and `leaders` watches for a change of leader.
+Meanwhile, `periodic_check` checks the history, and `failovers` watches the `leaders`.
 `roles` says which clients only read, and `not_tried` which bugs a run had no chance to show.
 
 `fixture_brokers` (with `fixture_cluster`) and `fixture_store` run the clusters of the pytest

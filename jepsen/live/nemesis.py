@@ -13,16 +13,11 @@ from jepsen.deadlines import Overdue
 from jepsen.fault_words import described
 from jepsen.faults import new_fault
 from jepsen.faults.evidence import Evidence, despite_writes
-from jepsen.faults.schedule import FaultSet
+from jepsen.faults.schedule import AIMED_FAILOVERS, FAILOVER_S_MAX, FaultSet
 from jepsen.histories.operation import HEAL
 from jepsen.live.adapter_calls import AdapterCalls, failure
-from jepsen.live.leaders import (
-    ASK_DURING_FAULT_S,
-    ASK_S,
-    GuardedSystem,
-    LeaderChangeWatch,
-    WithKnownLeader,
-)
+from jepsen.live.failovers import LeaderChangeWatch
+from jepsen.live.leaders import ASK_DURING_FAULT_S, ASK_S, GuardedSystem, WithKnownLeader
 from jepsen.systems.system import System
 
 T = TypeVar("T")
@@ -90,6 +85,7 @@ class LiveNemesis:
         self._ask_for_leader = (leaders.guarded if leaders else GuardedSystem(system, ASK_S)).leader
         self._step = (calls or AdapterCalls(system)).step
         self._faults = {name: new_fault(name, random) for name in faults}
+        self._random = random
         self._note = note
         self._recovered = recovered
         self._witness = witness
@@ -112,6 +108,8 @@ class LiveNemesis:
                     await self._heal()
                     self._tell_of_end()
                     await self._recovered()
+                    if self._leaders is not None:
+                        await self._leaders.look_after_heal(fault_set)
                     if ended := await self._ended():
                         self._note(HEAL, None, ended)
         finally:
@@ -150,22 +148,30 @@ class LiveNemesis:
         witness = self._witness
         if witness is None or not fault_set.faults:
             await trio.sleep_until(until)
-            return await self._leader() if fault_set.faults else None
+            return await self._leader(fault_set) if fault_set.faults else None
 
         target = None
         if witness.follows_faults:
             await trio.sleep_until(until - NOTICE_S)
-            target = witness.expect_fault(fault_set.faults, await self._leader())
+            target = witness.expect_fault(fault_set.faults, await self._leader(fault_set))
         burst_s = min(BURST_S, fault_set.after_s)
         await trio.sleep_until(until - burst_s)
-        leader = await self._leader()
+        leader = await self._leader(fault_set)
         witness.fault_begins()
         await trio.sleep(burst_s)
         return target if leader is None else leader
 
-    async def _leader(self) -> int | None:
+    async def _leader(self, fault_set: FaultSet) -> int | None:
+        """Return the leader. To force a failover, the leader of any partition will do."""
         ask: Callable[[], int | None] = self._ask_for_leader
-        return await trio.to_thread.run_sync(ask, abandon_on_cancel=True)
+        leader = await trio.to_thread.run_sync(ask, abandon_on_cancel=True)
+        if self._leaders is None or not self._leaders.needs_failover:
+            return leader
+        await self._leaders.look()
+        is_test = self._leaders.is_test(fault_set)
+        if leader is None and is_test and (leading := self._leaders.leading_nodes()):
+            return self._random.choice(leading)
+        return leader
 
     async def _make(self, fault_set: FaultSet, leader: int | None) -> None:
         for name in fault_set.faults:
@@ -184,13 +190,29 @@ class LiveNemesis:
                     self._begun[name] = whom, self._witness.now_ns()
         if self._witness is not None and self._halts_all():
             self._writes = self._witness.count_writes()
-        with trio.move_on_after(fault_set.lasts_s):
-            async with trio.open_nursery() as nursery:
-                for name in fault_set.faults:
-                    nursery.start_soon(self._go_on, name)
-                if self._leaders is not None and fault_set.faults:
-                    nursery.start_soon(self._leaders.keep_looking)
-                await trio.sleep_forever()
+        async with trio.open_nursery() as nursery:
+            if self._leaders is not None and fault_set.faults:
+                cut_off = self._system.links.cut_off(self._system.nodes)
+                self._leaders.fault_began(fault_set, cut_off | self._halted())
+                nursery.start_soon(self._leaders.keep_looking)
+            for name in fault_set.faults:
+                nursery.start_soon(self._go_on, name)
+            await self._last(fault_set)
+            nursery.cancel_scope.cancel()
+
+    async def _last(self, fault_set: FaultSet) -> None:
+        """Wait until the faults are due to end. After a late failover, the new leader gets as much
+        time again, to accept writes that the former one does not know."""
+        began, leaders = trio.current_time(), self._leaders
+        await trio.sleep(fault_set.lasts_s)
+        if leaders is not None and fault_set.awaits_failover:
+            if leaders.expects_failover:
+                with trio.move_on_at(began + FAILOVER_S_MAX):
+                    await leaders.failed_over.wait()
+            await trio.sleep_until(began + AIMED_FAILOVERS * (leaders.failover_s or 0))
+
+    def _halted(self) -> set[int]:
+        return {node for name in self._begun for node in self._faults[name].halted()}
 
     def _halts_all(self) -> bool:
         """Return whether the current faults keep every node from running.
@@ -198,9 +220,8 @@ class LiveNemesis:
         They do not if they include `restart`, which resumes paused nodes, or `replace`, which
         starts one.
         """
-        halted = {node for name in self._begun for node in self._faults[name].halted()}
         starts = not self._begun.keys().isdisjoint(("restart", "replace"))
-        return halted >= set(self._system.nodes) and not starts
+        return self._halted() >= set(self._system.nodes) and not starts
 
     async def _go_on(self, name: str) -> None:
         fault = self._faults[name]
@@ -215,6 +236,8 @@ class LiveNemesis:
             # The order matters. Writes are counted and faults are observed while the faults are
             # still in force. The faults end even if observing fails. Evidence is collected last,
             # because some faults, such as `pause-kill`, only finish their work when they end.
+            if self._leaders is not None:
+                self._leaders.heal_begins()
             writes, self._writes = self._writes(), int
             begun, self._begun = self._begun, {}
             try:

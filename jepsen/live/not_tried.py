@@ -5,7 +5,7 @@ That line changes no verdict: whoever only kills nodes has not asked for a test 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
 from jepsen.checkers.expectations import expects_of
@@ -33,6 +33,9 @@ NO_ABANDONED_MESSAGE: Final = (
     "no message stayed unacknowledged, so the loss of such messages could hardly show: that needs "
     f"the optional operation `{ABANDON}`"
 )
+NO_TIME: Final = "did not fit into --time-limit: leave that option out"
+IN_TURN: Final = "did not run with --each: add them to --nemesis"
+HURRIED: Final = "lasted less than a failover: lower --pace"
 
 
 class NotTried:
@@ -55,6 +58,15 @@ class NotTried:
         self._holders_since_fault: set[int] = set()
         self._has_held_through_fault = False
         self._has_abandoned = False
+        self._left_out: dict[str, str] = {}
+
+    def leave_out(self, aimed: Sequence[str], reason: str) -> None:
+        """Note aimed faults that the run does not inject, or only for too short a time."""
+        self._left_out |= dict.fromkeys(aimed, reason)
+
+    def make_up_for(self, aimed: str) -> None:
+        """Note that an aimed fault gets its full time after all."""
+        self._left_out.pop(aimed, None)
 
     def fault_began(self, cut_off: Collection[int]) -> None:
         """Note a fault. `cut_off` has the nodes that now cannot reach a majority."""
@@ -109,6 +121,9 @@ class NotTried:
         return {NOT_TRIED: sentences} if sentences else {}
 
     def _sentences(self) -> Iterator[str]:
+        for reason in dict.fromkeys(self._left_out.values()):
+            names = (name for name, why in self._left_out.items() if why == reason)
+            yield f"the aimed faults {', '.join(names)} {reason}"
         workload = self._workload
         if workload.client == "lock":
             if not self._has_held_through_fault:

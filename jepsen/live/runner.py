@@ -5,9 +5,10 @@ from __future__ import annotations
 import logging
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, field
+from datetime import datetime
 from functools import partial
 from itertools import count
 from pathlib import Path
@@ -23,13 +24,16 @@ from jepsen.faults import evidence, inconclusive, is_between_nodes
 from jepsen.faults.network import OF_CLIENTS
 from jepsen.faults.schedule import (
     ALL_CUT_OFF,
+    ALL_KILLED,
+    FAILOVERS,
+    LASTS_S,
     LEADER_CUT_OFF,
     FaultSet,
     aimed_faults,
     at_pace,
     each_alone,
+    failover_test,
     fault_sets,
-    first_partition,
     fitting,
     in_turn,
     random_faults_s,
@@ -37,9 +41,9 @@ from jepsen.faults.schedule import (
 from jepsen.faults.targets import leaders
 from jepsen.histories.operation import FAIL, HEAL, INFO, INVOKE, NEMESIS, OK, Op
 from jepsen.live.adapter_calls import AdapterCalls
-from jepsen.live.leaders import LeaderChangeWatch
+from jepsen.live.failovers import LeaderChangeWatch
 from jepsen.live.nemesis import LiveNemesis
-from jepsen.live.not_tried import NotTried
+from jepsen.live.not_tried import HURRIED, IN_TURN, NO_TIME, NotTried
 from jepsen.live.periodic_check import check_periodically
 from jepsen.live.roles import roles_of, spare_writer_interval_s
 from jepsen.live.threaded_client import ThreadedClient
@@ -125,6 +129,10 @@ def has_network(plan: LivePlan, system: System) -> bool:
     return len(system.nodes) > 1 and (plan.are_named or isinstance(system, Processes))
 
 
+def _names(fault_sets: Iterable[FaultSet]) -> list[str]:
+    return [name for fault_set in fault_sets for name in fault_set.faults]
+
+
 class LiveRun(RunContext):
     """A run of one workload on one system, which must be running."""
 
@@ -163,14 +171,22 @@ class LiveRun(RunContext):
             name for name in plan.faults if plan.are_named or name in DEFAULT_FAULTS
         )
         """The faults that still have to be injected."""
+        self._required = list(self._missing)
+        self._met: set[str] = set()
+        """The faults that have met a working client, with and without their variants."""
+        self._working = trio.Event()
+        """Set when a write has succeeded since the last heal."""
+        self._was_working = False
+        """Whether that was so when the latest heal began."""
+        self._is_patient = True
         self._lacks_partition = "partition" in plan.faults and has_network(plan, system)
         """Whether a partition between nodes still has to show an effect, with no other fault in
         force. Beside a kill or a pause, it may only cut off a node that does nothing anyway."""
         self._is_random = False
         """Whether the aimed or random faults are running. One of them that has tested nothing is
         repeated alone afterwards."""
-        self._leaders = LeaderChangeWatch(system)
-        self._has_failed_over = True
+        self._leaders = LeaderChangeWatch(system, plan.faults)
+        self._has_found_leader = True
         """False if the run was to begin by isolating the leader, to force a failover, but found
         none."""
         self._recent: set[int | str] = set()
@@ -197,6 +213,8 @@ class LiveRun(RunContext):
         self._system = system
         self._random = Random(plan.seed)
         self._began_ns = time.monotonic_ns()
+        self.began = datetime.now().astimezone()
+        """The moment from which the history's times count."""
         self._directory = directory
         self._enough = trio.CancelScope()
         self._wrote = trio.Event()
@@ -254,7 +272,7 @@ class LiveRun(RunContext):
     async def run(self) -> None:
         """Run the workload, the faults and the final reads in the caller's trio event loop. Unlike
         `go`, this neither reports progress nor checks the history along the way."""
-        self._began_ns = time.monotonic_ns()
+        self._began_ns, self.began = time.monotonic_ns(), datetime.now().astimezone()
         writers = range(self._roles.writers)
         readers = range(writers.stop, writers.stop + self._roles.readers)
         async with trio.open_nursery() as nursery:
@@ -362,6 +380,8 @@ class LiveRun(RunContext):
         return {node for node, _ in ended}
 
     def record(self, kind: str, process: int | str, wanted: Invocation, error: Any = None) -> None:
+        if kind == OK and self.awaited.may_be_last(*self._invoked.get(process, wanted)):
+            self._working.set()
         super().record(kind, process, wanted, error)
         if isinstance(process, int):
             self._not_tried.note(kind, process, self.client_nodes[process], wanted)
@@ -384,16 +404,15 @@ class LiveRun(RunContext):
 
     async def _disturb(self) -> None:
         random = Random(self._random.random())
-        plan = self._plan
+        plan, failover_s = self._plan, failover_of(self._system)
         watch = self._leaders if plan.faults and len(self._system.nodes) > 1 else None
         names = list(plan.faults)
         if "partition" in names:
             names += [LEADER_CUT_OFF, ALL_CUT_OFF]
-        nodes, failover_s = len(self._system.nodes), failover_of(self._system)
-        aimed = aimed_faults(plan.faults, nodes, failover_s, plan.pace)
+        aimed = _names(self._aimed(failover_s))
         nemesis = LiveNemesis(
             self._system,
-            [*names, *(name for fault_set in aimed for name in fault_set.faults)],
+            [*names, *aimed, *filter(None, [self._leaders.fault])],
             random,
             self._done_to_nodes,
             self._takes_writes,
@@ -406,24 +425,71 @@ class LiveRun(RunContext):
         # how far the previous one got.
         state = random.getstate()
         if plan.each_s is not None:
-            await nemesis.run(at_pace(in_turn(plan.faults, plan.each_s), plan.pace))
+            self._not_tried.leave_out([name for name in aimed if name not in plan.faults], IN_TURN)
+            await self._run_alone(nemesis, at_pace(in_turn(plan.faults, plan.each_s), plan.pace))
         else:
             if LEADER_CUT_OFF in names:
                 await self._isolate_leader(nemesis)
             self._is_random, began = True, trio.current_time()
-            await nemesis.run(aimed := fitting(aimed, plan.time_limit_s))
+            await self._run_alone(nemesis, fit := self._choose_aimed())
             aimed_s = trio.current_time() - began
             with trio.move_on_after(random_faults_s(plan.time_limit_s, aimed_s, plan.pace)):
                 random.setstate(state)
                 drawn = at_pace(fault_sets(plan.faults, random), plan.pace)
-                await nemesis.run(map(self._with_a_missing_fault, drawn) if aimed else drawn)
+                await nemesis.run(map(self._with_a_missing_fault, drawn) if fit else drawn)
             self._is_random = False
+        random.setstate(state)
+        await self._make_up_for_failover(nemesis)
         if self._lacks_partition:
             self._missing[ALL_CUT_OFF] = None  # It meets any traffic between nodes.
-        if self._missing:
-            random.setstate(state)
-            await self._takes_writes()
-            await nemesis.run(at_pace(each_alone(list(self._missing)), plan.pace))
+        random.setstate(state)
+        await self._run_alone(nemesis, at_pace(each_alone(list(self._missing)), plan.pace))
+
+    def _aimed(self, failover_s: float | None) -> list[FaultSet]:
+        return aimed_faults(self._plan.faults, len(self._system.nodes), failover_s, self._plan.pace)
+
+    def _choose_aimed(self) -> list[FaultSet]:
+        """Return the aimed faults that fit into the time limit, and note the others as not tried.
+
+        If the adapter states no failover time, they follow that of the first partition.
+        """
+        plan, seen_s = self._plan, self._leaders.failover_s or 0
+        is_slow = FAILOVERS * seen_s > LASTS_S[1]
+        failover_s = failover_of(self._system) or (seen_s if is_slow else None)
+        wanted = self._aimed(failover_s)
+        fit = fitting(wanted, plan.time_limit_s)
+        # The first partition was aimed at the leader too, and all nodes down need no failover.
+        left_out = [name for name in _names(wanted) if name not in (*_names(fit), LEADER_CUT_OFF)]
+        short = _names(each for each in fit if each.lasts_s < (failover_s or 0))
+        hurried = [name for name in short if name not in (LEADER_CUT_OFF, ALL_KILLED)]
+        self._not_tried.leave_out(left_out, NO_TIME)
+        self._not_tried.leave_out(hurried, HURRIED)
+        return fit
+
+    async def _run_alone(self, nemesis: LiveNemesis, fault_sets: Iterable[FaultSet]) -> None:
+        """Inject faults that need a working system. Random ones may also hit one that recovers."""
+        for fault_set in fault_sets:
+            await self._clients_work()
+            await nemesis.run([fault_set])
+
+    async def _clients_work(self) -> None:
+        """Wait until a write has succeeded since the last heal, but only once in vain."""
+        if self._is_patient:
+            with trio.move_on_after(max(BACK_S, self._calls.start_timeout_s)):
+                await self._working.wait()
+            self._is_patient = self._working.is_set()
+
+    async def _make_up_for_failover(self, nemesis: LiveNemesis) -> None:
+        """Aim one more fault at the leader, if none has outlasted a failover so far."""
+        plan, leaders, name = self._plan, self._leaders, self._leaders.fault
+        if name is None or not leaders.lacks_failover or leaders.has_waited:
+            return
+        self._not_tried.make_up_for(name)
+        if plan.each_s is None:
+            test = failover_test(name, failover_of(self._system), plan.pace)
+            await self._run_alone(nemesis, [test])
+        elif name not in plan.faults:  # Chance may have spared the leader.
+            await self._run_alone(nemesis, at_pace(in_turn([name], plan.each_s), plan.pace))
 
     def _with_a_missing_fault(self, drawn: FaultSet) -> FaultSet:
         """Add a fault that has not run yet, which would otherwise come after the time limit.
@@ -435,8 +501,8 @@ class LiveRun(RunContext):
 
     async def _isolate_leader(self, nemesis: LiveNemesis) -> None:
         if failover_s := failover_of(self._system):
-            self._has_failed_over = await self._wait_for_leader(max(failover_s, BACK_S))
-        await nemesis.run([first_partition(failover_s, self._plan.pace)])
+            self._has_found_leader = await self._wait_for_leader(max(failover_s, BACK_S))
+        await self._run_alone(nemesis, [failover_test(LEADER_CUT_OFF, failover_s, self._plan.pace)])
         self._missing.pop("partition", None)
 
     async def _wait_for_leader(self, seconds: float) -> bool:
@@ -463,7 +529,8 @@ class LiveRun(RunContext):
         figures |= {evidence.NOT_RUN: ", ".join(idle)} if idle else {}
         if untested := [each.text(is_built_in=is_ours) for each in self._untested()]:
             figures[inconclusive.UNTESTED] = untested
-        if self.effects and len(self._system.nodes) > 1 and not self._leaders.has_changed:
+        is_said = self._leaders.has_changed or self._leaders.lacks_failover
+        if self.effects and len(self._system.nodes) > 1 and not is_said:
             is_known = self._leaders.knows_any
             remark = inconclusive.SAME_LEADERS if is_known else inconclusive.UNKNOWN_LEADERS
             figures[inconclusive.LEADERS] = remark.text(is_built_in=is_ours)
@@ -480,7 +547,11 @@ class LiveRun(RunContext):
             effects = {row["had_effect"] for row in self.effects if row["fault"] == fault}
             if plan.are_named and effects == {False}:
                 yield inconclusive.stopped_nothing(fault)
-        if not self._has_failed_over:
+        if unmet := [name for name in self._required if name not in {*self._met, *self._missing}]:
+            yield inconclusive.met_no_client(unmet)
+        if self._leaders.fault is not None and self._leaders.lacks_failover:
+            yield inconclusive.no_failover(self._leaders.fault)
+        elif not self._has_found_leader and not self._leaders.failed_over.is_set():
             yield inconclusive.NO_LEADER
         needs_links = has_network(plan, system) and any(map(is_between_nodes, plan.faults))
         if needs_links and system.links.is_bypassed():
@@ -523,11 +594,13 @@ class LiveRun(RunContext):
             found = evidence.Evidence(True, "operations of clients failed or waited")
         kind = fault.partition(":")[0]
         self.effects.append(evidence.row(kind, whom, began_ns, found))
-        # A random fault without an effect stays missing, and runs again alone: the time limit may
-        # have cut it short, or another fault may have taken its nodes down first.
-        if found.had_effect is not False or not self._is_random:
-            is_aimed_variant = fault not in self._plan.faults and fault not in self._missing
+        is_aimed_variant = fault not in self._plan.faults and fault not in self._missing
+        # A random fault that has tested nothing stays missing, and runs again alone: the time limit
+        # may have cut it short, or another fault may have taken its nodes down first.
+        if (found.had_effect is not False and self._was_working) or not self._is_random:
             self._missing.pop(kind if is_aimed_variant else fault, None)
+            if self._was_working:
+                self._met |= {fault, kind}
         cuts_only_peers = kind == "partition" and whom[0] not in OF_CLIENTS
         if cuts_only_peers and found.had_effect and not self._is_random:
             self._lacks_partition = False
@@ -541,6 +614,10 @@ class LiveRun(RunContext):
         """Record a fault or a heal in the history, as an operation of the nemesis."""
         self.record(INFO, NEMESIS, (fault, whom), error)
         if fault == HEAL:
+            if whom is None:
+                self._was_working = self._working.is_set()
+            else:
+                self._working = trio.Event()
             self._cut_off = set()
             self._not_tried.heal_began()
         elif whom is not None:

@@ -10,6 +10,7 @@
 - `cycles`: transactions that contradict each other.
 
 `outcomes` has the words and colours for results, and `junit` writes verdicts as JUnit XML.
+`bug_report` collects the files that explain a verdict in one folder, without their `secrets`.
 
 Histories may contain any text, so pages are built as trees (`markup`), and the standard library
 escapes their text. Pages of long histories stay small: overlapping points are drawn once, and all

@@ -44,7 +44,7 @@ MEANINGS: Final = {
     # logs
     "duplicate": "a record that was sent once is at several offsets",
     "inconsistent-offsets": "clients disagree on the record at an offset",
-    "lost-write": "an acknowledged record is missing",
+    "lost-write": "an acknowledged record is missing, or a part of a transaction that was read",
     "precommitted-read": "a transaction polled its own record before the commit",
     "unexpected": "something was read that no operation accounts for",
     "unseen": "an acknowledged record or change is missing in the last reads",
@@ -74,7 +74,8 @@ MEANINGS: Final = {
     # registers, sets, accounts, numbers
     "nonlinearizable": "no order of the operations fits both their results and their times",
     "duplicated": "a read of a set has an element twice, or a message was delivered twice",
-    "lost": "an element or a message that was added is missing at the end",
+    "dirty-read": "an element that was never acknowledged was read, and later rolled back",
+    "lost": "an acknowledged element or message is missing at the end",
     "misplaced": "a read of a set fits no moment between its invocation and completion",
     "stale": "an element that was added was missing for a while",
     "negative-value": "an account was overdrawn",

@@ -99,7 +99,7 @@ def _head(results: Mapping[str, Any]) -> Iterator[Element]:
         *([("file", results["file"])] if "file" in results else run),
         *([] if results.get("has_times", True) else [("times", "none: each line counts as 1 µs")]),
         *([("reason", results["reason"])] if results.get("reason") else []),
-        *((name, _figure(value)) for name, value in summary(figures).items()),
+        *((name, figure(value)) for name, value in summary(figures).items()),
     ]
     yield element(
         "table",
@@ -150,9 +150,10 @@ def _effect_cells(row: Mapping[str, Any]) -> list[Element | str]:
     return [f"{row['at_s']:.3f}", row["fault"], targets, marked, seen]
 
 
-def _figure(value: Any) -> str:
+def figure(value: Any) -> str:
+    """Format one of a verdict's statistics for people."""
     if isinstance(value, dict):
-        return ", ".join(f"{name} {_figure(each)}" for name, each in value.items()) or "none"
+        return ", ".join(f"{name} {figure(each)}" for name, each in value.items()) or "none"
     if isinstance(value, list) and all(isinstance(each, str) for each in value):
         return brief(", ".join(value) or "none", 200)
     if isinstance(value, str):
@@ -193,17 +194,26 @@ def _timeline(
 ) -> Iterator[Element]:
     yield element("h2", "Timeline")
     yield element("p", "Each line is one of the history, each column a client.")
+    for key, excerpt, positions in lines_of_keys(history, found, lines):
+        yield from _excerpt(excerpt, positions, f"key {key}, ")
+    positions = linked | {line.position for line in lines.values()}
+    numbered = starmap(HistoryLine, enumerate(history))
+    for excerpt in filter(None, timeline.excerpts(numbered, positions, timeline.FIRST)):
+        yield from _excerpt(excerpt, positions, "")
+
+
+def lines_of_keys(
+    history: Iterable[Op], found: anomalies.Anomalies, lines: Mapping[HistoryMoment, HistoryLine]
+) -> Iterator[tuple[str, list[HistoryLine], set[int]]]:
+    """Yield keys that are not linearizable, each with an excerpt of its own operations, and the
+    positions of those that the anomaly names."""
     for sentence in found.get("nonlinearizable", ())[: anomalies.OPEN]:
         if match := _KEY.match(sentence):
             positions = {lines[each].position for each in moments.of(sentence) if each in lines}
             of_key = _of_key(history, match[1])
             around = [n for n, line in enumerate(of_key) if line.position in positions]
             for excerpt in filter(None, timeline.excerpts(of_key, around, 0)):
-                yield from _excerpt(excerpt, positions, f"key {match[1]}, ")
-    positions = linked | {line.position for line in lines.values()}
-    numbered = starmap(HistoryLine, enumerate(history))
-    for excerpt in filter(None, timeline.excerpts(numbered, positions, timeline.FIRST)):
-        yield from _excerpt(excerpt, positions, "")
+                yield match[1], excerpt, positions
 
 
 def _excerpt(lines: list[HistoryLine], at_fault: set[int], of: str) -> Iterator[Element]:

@@ -98,7 +98,8 @@ class BrokerSystem(Processes):
         return {partition: part.replica_nodes for partition, part in self._partitions().items()}
 
     def _partitions(self) -> dict[TopicPartition, wire.metadata.MetadataResponsePartition]:
-        running = map(self.address, self.running())
+        cut_off = self.links.cut_off(self.nodes)  # They do not learn of new leaders.
+        running = map(self.address, sorted(self.running(), key=cut_off.__contains__))
         return ask_any(running, reassignments.all_partitions, self.client_security.security)
 
     def reassign(self, random: Random) -> None:

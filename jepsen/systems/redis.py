@@ -92,7 +92,8 @@ class Redis(Processes):
     def leader(self) -> int | None:
         from jepsen.clients.redis_streams import primary
 
-        found = primary(SERVICE, self._sentinels(self.nodes[0]))
+        cut_off = self.links.cut_off(self.nodes)  # They do not learn of a new primary.
+        found = primary(SERVICE, self._sentinels(min(self.nodes, key=cut_off.__contains__)))
         addresses = {(self.links.address(node), port): node for node, port in self.clients.items()}
         return None if found is None else addresses.get(found)
 

@@ -7,6 +7,7 @@
 - `certificates` reads certificates and keys.
 - `dates` parses points in time, and `units` durations, sizes and rates.
 - `text` escapes and quotes names for output, and `partition_names` shortens lists of partitions.
+- `redaction` hides secrets in settings and logs.
 
 Nothing here knows the command line: `cli.input` has click's types.
 """

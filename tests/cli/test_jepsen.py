@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import signal
 from collections.abc import Callable, Mapping
+from itertools import count
 from pathlib import Path
+from types import SimpleNamespace
+from urllib.parse import quote
 from xml.etree import ElementTree
 
 import pytest
@@ -15,13 +19,15 @@ import trio
 from cli.commands.jepsen.run import run as run_command
 from jepsen import workers
 from jepsen.adapter import Option
-from jepsen.clients.client import Client, Unsuitable
+from jepsen.clients.client import Client, Failed, Unsuitable
 from jepsen.faults.schedule import FaultSet
 from jepsen.live import adapter_calls, periodic_check, runner
 from jepsen.live.nemesis import LiveNemesis
 from jepsen.presets import PRESETS, Preset
+from jepsen.reports import bug_report
 from jepsen.systems import SYSTEMS
 from jepsen.systems.system import System
+from raftlog import __version__
 from tests.cli.conftest import Result, Runner
 from tests.jepsen.memory import Memory, MemorySystem, RefusingClient
 
@@ -77,7 +83,8 @@ def run(quorate: Runner, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Run
     monkeypatch.setattr(adapter_calls, "READY_S", 0.1)
     monkeypatch.setattr(runner, "BACK_S", 0.1)
     monkeypatch.setattr(runner, "fault_sets", lambda names, _: iter([FaultSet(0.1, names, 0.1)]))
-    monkeypatch.setattr(runner, "first_partition", lambda *_: FaultSet(0, ["partition:one"], 0.1))
+    monkeypatch.setattr(runner, "failover_test", lambda name, *_: FaultSet(0, [name], 0.1))
+    monkeypatch.setattr(MemorySystem, "leader", lambda self: None)
     monkeypatch.setattr(runner, "aimed_faults", lambda *_: [])
     monkeypatch.setattr(runner, "each_alone", lambda names: [FaultSet(0, [n], 0.1) for n in names])
     monkeypatch.chdir(tmp_path)
@@ -256,6 +263,62 @@ def test_options_reach_the_system_and_are_recorded(run: Run, quorate: Runner) ->
         assert ("level" in text, "sesame" in text) == (True, False)
 
 
+class TalkativeSystem(LosingSystem):
+    """Prints its secrets wherever it can."""
+
+    pin = Option("", secret=True)
+    password = Option("")
+    start_command = Option("")
+
+    def __init__(self, directory, *arguments):
+        super().__init__(directory, *arguments)
+        (directory / "1").mkdir()
+        for data in "1/records", "wal.log":
+            (directory / data).write_text("the node's data")
+        said = f"{self.pin} {quote(self.pin)} {self.password} {os.environ['SHOP_TOKEN']}"
+        (directory / "1.log").write_text(f"Shop version 2.7\nlogin {said}\nsecret=hunter5\n")
+
+    def client(self, kind, node):
+        client, calls = super().client(kind, node), count()
+
+        def invoke(f, value):
+            if not next(calls):
+                raise Failed(f"{self.pin} is refused by db://me:hunter6@host")
+            return client.invoke(f, value)
+
+        return SimpleNamespace(invoke=invoke, close=client.close)
+
+
+def test_a_bug_report_explains_the_verdict_without_secrets_or_data(run, quorate, monkeypatch):
+    monkeypatch.setenv("SHOP_TOKEN", "hunter4-in-the-environment")
+    given = ["pin=hunter1 & more", "password=hunter2", "start-command=shop --password hunter3"]
+    result = run(TalkativeSystem, "--seed=5", "-ojson", *(f"-O{each}" for each in given))
+    folder = Path(json.loads(result.out)["bug report"])
+    texts = {path.name: path.read_text(encoding="utf-8") for path in folder.iterdir()}
+    assert texts.keys() == {
+        *("README.txt", "operations.txt", "1.log", "history.jsonl", "results.json", "report.html")
+    }
+    assert [name for name, text in texts.items() if "hunter" in text] == []
+    assert "hunter" in (folder.parent / "history.jsonl").read_text(encoding="utf-8")
+    for said in "INVALID", "nonlinearizable", "--seed 5", __version__, "Shop version 2.7", "killed":
+        assert said in texts["README.txt"]
+    assert re.search(r"^> .* process \d+ \(node \d\) +ok ", texts["operations.txt"], re.MULTILINE)
+    again = quorate("jepsen", "analyze", str(folder), "-ojson")
+    assert json.loads(again.out)["anomalies"] == json.loads(result.out)["anomalies"]
+
+
+def test_a_bug_report_stays_small(run, monkeypatch):
+    monkeypatch.setenv("SHOP_TOKEN", "hunter4-in-the-environment")
+    for limit, size in ("HISTORY_BYTES_MAX", 0), ("LOG_START_BYTES", 25), ("LOG_END_BYTES", 25):
+        monkeypatch.setattr(bug_report, limit, size)
+    run(TalkativeSystem)
+    folder = Path("store/latest/bug-report")
+    assert not (folder / "history.jsonl").exists()
+    assert "\n> " in (folder / "operations.txt").read_text(encoding="utf-8")
+    first, gap, last = (folder / "1.log").read_text(encoding="utf-8").splitlines()
+    assert (first, "left out" in gap, last) == ("Shop version 2.7", True, "secret=(redacted)")
+
+
 def test_junit_has_the_runs_of_test_all_up_to_one_that_breaks_off(
     run: Run, quorate: Runner, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -321,7 +384,8 @@ def test_a_run_is_listed_and_judged_once_more(run: Run, quorate: Runner) -> None
         "verdict": "INVALID",
     }
     again = quorate("jepsen", "analyze", "store/latest", "-o", "json")
-    assert (again.code, json.loads(again.out)) == (1, made | {"directory": "store/latest"})
+    paths = {"directory": "store/latest", "bug report": "store/latest/bug-report"}
+    assert (again.code, json.loads(again.out)) == (1, made | paths)
 
 
 def test_a_history_goes_to_jepsen_and_comes_back(run: Run, quorate: Runner) -> None:
@@ -331,6 +395,7 @@ def test_a_history_goes_to_jepsen_and_comes_back(run: Run, quorate: Runner) -> N
     assert (alone.code, "add --workload" in alone.err) == (254, True)
     again = quorate("jepsen", "analyze", "history.edn", "--workload", "register", "-o", "json")
     not_in_a_history = "directory", "faults", "faults that ran", "effects", "leaders", "not tried"
+    del made["bug report"]
     made = {name: value for name, value in made.items() if name not in not_in_a_history}
     said = json.loads(again.out)
     assert "nonlinearizable" in Path(said.pop("report")).read_text(encoding="ascii")

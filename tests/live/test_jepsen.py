@@ -72,9 +72,9 @@ def test_redis_keeps_its_entries_as_long_as_nothing_happens(tmp_path: Path) -> N
 
 
 def test_brokers_that_die_stand_still_and_restart_cost_no_record(tmp_path: Path) -> None:
-    faults = ["--nemesis=kill:all,pause:one,restart", "--each=4"]
+    faults = ["--nemesis=pause:one,kill:all,restart", "--each=6"]
     verdict = run(tmp_path, *faults)
-    assert [row["fault"] for row in verdict["availability"]] == ["kill", "pause", "restart"]
+    assert [row["fault"] for row in verdict["availability"]] == ["pause", "kill", "restart"]
     assert verdict["faults"] == "3 of 3 had an effect"
 
 
@@ -90,7 +90,7 @@ def test_brokers_that_die_stand_still_and_restart_cost_no_record(tmp_path: Path)
 def test_each_fault_is_seen_to_have_an_effect(links: str, faults: str, tmp_path: Path) -> None:
     if why := KINDS[links].missing():
         pytest.skip(why)
-    verdict = run(tmp_path, f"--links={links}", f"--nemesis={faults}", "--each=8", "--pace=2")
+    verdict = run(tmp_path, f"--links={links}", f"--nemesis={faults}", "--each=12", "--pace=2")
     assert len(verdict["effects"]) == len(faults.split(","))
     assert [row for row in verdict["effects"] if not row["had_effect"]] == []
 

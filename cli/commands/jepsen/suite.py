@@ -161,6 +161,7 @@ def tell_untested(verdict: Verdict) -> None:
 
 def emit_verdict(output: str, path: Path, verdict: Verdict, report: Path | None = None) -> None:
     from jepsen.reports.anomalies import told
+    from jepsen.reports.bug_report import FOLDER
     from jepsen.reports.outcomes import WORDS, availability, summary
 
     figures = verdict.figures
@@ -175,6 +176,7 @@ def emit_verdict(output: str, path: Path, verdict: Verdict, report: Path | None 
         "anomalies": verdict.counts(),
         "directory" if path.is_dir() else "file": str(path),
         **({"report": str(report)} if report else {}),
+        **({"bug report": str(path / FOLDER)} if (path / FOLDER).is_dir() else {}),
     }
     emit_record(output, record)
     if output != "json" and verdict.anomalies:

@@ -17,7 +17,8 @@ from tests.jepsen.checkers.histories import history
         ("0 info add 1; 1 ok read []; 1 ok read [1]", True, {}),
         ("0 ok add 1; 0 ok add 2; 1 ok read [2]", False, {"lost": [1]}),
         ("0 ok add 1; 1 ok read [1]; 1 ok read null", False, {"lost": [1]}),
-        ("0 info add 1; 1 ok read [1]; 1 ok read []", False, {"lost": [1]}),
+        ("0 info add 1; 1 ok read [1]; 1 ok read []", False, {"dirty-read": [1]}),
+        ("0 invoke add 1; 1 ok read [1]; 1 ok read []", False, {"dirty-read": [1]}),
         ("0 ok add 1; 1 invoke read; 2 ok read []; 1 ok read [1]", False, {"lost": [1]}),
         ("0 ok add 1; 1 ok read []; 1 ok read [1]", True, {"stale": [1]}),
         ("0 ok add 1; 1 ok read [1, 1]", False, {"duplicated": [1]}),
@@ -30,6 +31,13 @@ def test_what_becomes_of_elements(text: str, valid: bool, anomalies: dict[str, A
     elements = {name: [int(each.split()[0]) for each in examples] for name, examples in found}
     assert (verdict.valid, elements) == (valid, anomalies)
     assert all("'s read at 0.000000 s" in each for _, some in found for each in some)
+
+
+def test_a_dirty_read_names_its_reader_and_is_no_lost_write() -> None:
+    verdict = judge(history("0 info add 1; 7 ok read [1]; 3 ok read []"), linearizable=True)
+    (said,) = verdict.anomalies["dirty-read"]
+    assert "never acknowledged. It is in process 7's read" in said
+    assert (verdict.valid, verdict.losses, verdict.figures["seen"]) == (False, [], 0)
 
 
 def test_a_linearizable_set_has_no_stale_elements() -> None:

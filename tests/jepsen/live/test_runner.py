@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import signal
+import sqlite3
 import sys
 import threading
 from collections.abc import Iterator
@@ -41,6 +42,7 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     """
     monkeypatch.setattr(runner, "CLIENT_GRACE_S", float("inf"))
     monkeypatch.setattr(runner, "aimed_faults", lambda *_: [])
+    monkeypatch.setattr(MemorySystem, "leader", lambda self: None)
     brief = [FaultSet(0.05, NAMES, 0.05)] * 2
     monkeypatch.setattr(runner, "fault_sets", lambda *_: iter(brief))
 
@@ -230,6 +232,7 @@ async def test_a_system_that_takes_no_writes_is_given_up(monkeypatch: pytest.Mon
     monkeypatch.setattr(workers, "RECOVERY_S", 0.05)
     monkeypatch.setattr(adapter_calls, "READY_S", 0.05)
     monkeypatch.setattr(runner, "BACK_S", 0.05)
+    monkeypatch.setattr(runner, "each_alone", lambda names: [])
     history = await run(RefusingSystem(sys.maxsize))
     assert {op.type for op in history if op.process != NEMESIS} == {INVOKE, FAIL}
 
@@ -335,6 +338,30 @@ def test_clients_show_an_effect_that_the_system_does_not_tell(f, outcome, took_s
         made.record(outcome, 0, (f, [0, 1]))
     made.saw("command", [1], 0, UNCHECKED)
     assert made.effects[0]["had_effect"] is effect
+
+
+async def test_a_client_may_be_bound_to_its_thread() -> None:
+    class Database:
+        def __init__(self):
+            self.connection = sqlite3.connect(":memory:")
+            self.close = self.connection.close
+
+        def invoke(self, f, value):
+            threads.add(threading.current_thread())
+            return self.connection.execute("select ?", [value]).fetchone()[0]
+
+    async def use():
+        client = threaded_client.ThreadedClient(Database, {})
+        assert [await client.invoke("echo", n) for n in range(50)] == list(range(50))
+        await client.close()
+
+    threads = set()
+    async with trio.open_nursery() as nursery:
+        for _ in range(5):
+            nursery.start_soon(use)
+    for thread in threads:
+        thread.join(60)
+    assert [thread.is_alive() for thread in threads] == [False] * 5
 
 
 async def test_a_close_that_hangs_is_named(monkeypatch, caplog) -> None:

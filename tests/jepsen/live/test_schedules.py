@@ -25,8 +25,9 @@ from jepsen.histories.operation import NEMESIS
 from jepsen.links.kinds import KINDS
 from jepsen.links.links import CLIENT as CLIENT_NODE
 from jepsen.links.links import Links
-from jepsen.live import runner
+from jepsen.live import not_tried, runner
 from jepsen.live.nemesis import LiveNemesis
+from jepsen.live.not_tried import NOT_TRIED
 from jepsen.live.runner import LivePlan, LiveRun
 from jepsen.options import configured
 from jepsen.reports.fault_windows import windows
@@ -60,6 +61,11 @@ class VirtualRun(LiveRun):
     async def _takes_writes(self):
         await trio.lowlevel.checkpoint()
 
+    _clients_work = _takes_writes
+
+    def fault_begins(self):
+        self._working.set()
+
 
 @pytest.fixture(autouse=True)
 def without_threads(monkeypatch):
@@ -87,11 +93,16 @@ def to_author(advice):
 
 
 @pytest.fixture
+def leaderless(monkeypatch):
+    monkeypatch.setattr(MemorySystem, "leader", lambda self: None)
+
+
+@pytest.fixture
 def on_a_network(monkeypatch):
     monkeypatch.setattr(runner, "Processes", MemorySystem)
 
 
-@pytest.mark.usefixtures("on_a_network")
+@pytest.mark.usefixtures("on_a_network", "leaderless")
 def test_a_default_run_has_each_fault_and_a_partition_alone_as_if_they_were_named():
     (option,) = (each for each in run_command.params if each.name == "nemeses")
     names = option.default.split(",")
@@ -103,7 +114,7 @@ def test_a_default_run_has_each_fault_and_a_partition_alone_as_if_they_were_name
         assert inconclusive.UNTESTED not in figures
 
 
-@pytest.mark.usefixtures("on_a_network")
+@pytest.mark.usefixtures("on_a_network", "leaderless")
 @pytest.mark.parametrize("each_s", [None, 5])
 @pytest.mark.parametrize("idle", ["cut", "slow"])
 def test_of_the_default_faults_only_the_partition_must_have_an_effect(idle, each_s):
@@ -119,6 +130,7 @@ def test_of_the_default_faults_only_the_partition_must_have_an_effect(idle, each
         assert figures.get(inconclusive.UNTESTED) == doubts and figures["no effect"]
 
 
+@pytest.mark.usefixtures("leaderless")
 def test_a_first_partition_without_an_effect_is_made_up_for():
     class Late(BusyLinks):
         def hits(self, effect, links):
@@ -146,7 +158,7 @@ def test_only_the_author_of_an_adapter_gets_advice_about_it(tmp_path):
         system.stop()
         run = LiveRun(LivePlan(["kill"], 1, 1), system, RegisterWorkload(), [].append)
         run.saw("kill", [1], 0, Evidence(False, "still there"))
-        assert str(run.figures()).count("adapter") == (2 if adapter is Mine else 0)
+        assert str(run.figures()).count("adapter") == (3 if adapter is Mine else 0)
 
 
 def test_a_fault_that_the_time_limit_has_left_no_effect_is_repeated():
@@ -175,6 +187,7 @@ class Immortal(MemorySystem):
         return "running"
 
 
+@pytest.mark.usefixtures("leaderless")
 @pytest.mark.parametrize("fault", ["kill", "pause"])
 @pytest.mark.parametrize("each_s", [None, 5])
 def test_a_named_fault_that_stops_no_process_is_doubted_whatever_the_others_did(fault, each_s):
@@ -195,6 +208,119 @@ class Electing(MemorySystem):
         return LEADER if trio.current_time() - self.whole_s < 10 else 1
 
 
+class Replacing(MemorySystem):
+    """The next node takes over once the leader has been down or cut off for `takes_s`."""
+
+    def __init__(self, takes_s, failover_s=None):
+        super().__init__(links=BusyLinks())
+        self.takes_s, self.failover_s, self.leaders = takes_s, failover_s, [LEADER]
+        self._lost_at = None
+        self.links._apply = self._elect
+
+    def is_isolated(self, node):
+        return node in self.down | self.links.cut_off(self.nodes)
+
+    def _elect(self):
+        now, leader = trio.current_time(), self.leaders[-1]
+        if self._lost_at is not None and now - self._lost_at >= self.takes_s:
+            self.leaders.append(leader := leader % 3 + 1)
+            self._lost_at = None
+        if [node for node in self.nodes if self.is_isolated(node)] != [leader]:
+            self._lost_at = None
+        elif self._lost_at is None:
+            self._lost_at = now
+
+    def leader(self):
+        self._elect()
+        return self.leaders[-1]
+
+    def kill(self, node):
+        super().kill(node)
+        self._elect()
+
+    pause = kill
+
+    def heal(self):
+        super().heal()
+        self._elect()
+
+
+def lacks_failover(figures):
+    return "outlasted a failover" in str(figures.get(inconclusive.UNTESTED))
+
+
+@pytest.mark.parametrize("stated_s", [None, 2])
+@pytest.mark.parametrize("fault", ["partition", "pause", "pause:one", "partition:minority"])
+def test_one_fault_goes_on_until_well_after_a_late_failover(fault, stated_s):
+    faults, figures = ran([fault], 1, system=Replacing(takes_s=11.5, failover_s=stated_s), pace=4)
+    assert max(each.ended - each.begun for each in faults) / 1e9 == pytest.approx(24)
+    assert "pause:one" not in figures.get(NOT_TRIED, "")
+    assert not lacks_failover(figures)
+
+
+@pytest.mark.parametrize("fault", ["partition", "pause"])
+def test_a_failover_is_awaited_once_and_not_for_ever(fault):
+    faults, figures = ran([fault], 10, system=Replacing(takes_s=1000))
+    assert [s for each in faults if (s := round((each.ended - each.begun) / 1e9)) > 8] == [30]
+    assert to_author(inconclusive.no_failover(f"{fault}:one")) in figures[inconclusive.UNTESTED]
+
+
+@pytest.mark.parametrize(
+    ("faults", "each_s", "stated_s", "is_doubted"),
+    [
+        ("partition:one", 8, None, True),
+        ("partition:one", 8, 2, True),
+        ("partition:one", 12, None, False),
+        ("pause:one", 8, 10, True),
+        ("pause:one", 12, 10, False),
+        ("partition pause", 12, None, False),
+        ("partition:bridge", 8, 10, True),
+        ("partition:bridge", 12, 10, False),
+        ("partition:bridge", 12, None, True),
+        ("partition:all pause:majority partition:clients", 1, 10, False),
+        ("kill:one", 1, 10, False),
+    ],
+)
+def test_a_given_duration_has_to_outlast_a_failover(faults, each_s, stated_s, is_doubted):
+    for seed in range(5):
+        system = Replacing(takes_s=10, failover_s=stated_s)
+        _, figures = ran(faults.split(), None, seed, system, each_s=each_s)
+        assert lacks_failover(figures) == is_doubted
+
+
+def test_a_new_leader_after_a_kill_is_no_failover_under_a_pause():
+    class Restarting(Replacing):
+        def terminate(self, node):
+            self.leaders.append(self.leaders[-1] % 3 + 1)
+
+    system = Restarting(takes_s=10)
+    _, figures = ran(["restart", "pause:one", "restart"], system=system, each_s=5)
+    assert len(system.leaders) == 3 and lacks_failover(figures)
+
+
+def test_an_adapter_may_learn_of_the_failover_only_after_the_heal():
+    class AskingTheFormer(Replacing):
+        def leader(self):
+            leader = super().leader()
+            return LEADER if self.is_isolated(LEADER) else leader
+
+    _, figures = ran(["partition:one"], system=AskingTheFormer(takes_s=3), each_s=5)
+    assert not lacks_failover(figures)
+
+
+def test_without_one_leader_the_failover_test_hits_the_leader_of_a_partition():
+    class Brokers(Replacing):
+        def current_leaders(self):
+            return {"orders-0": Replacing.leader(self)}
+
+        def leader(self):
+            return None
+
+    for seed in range(5):
+        _, figures = ran(["pause:one"], None, seed, Brokers(takes_s=3), each_s=5)
+        assert not lacks_failover(figures)
+
+
 def test_a_stated_failover_time_isolates_the_leader_for_three_times_as_long():
     system = Electing(links=BusyLinks())
     (first, *_), figures = ran(["partition"], limit_s=5, system=system, pace=4)
@@ -213,26 +339,41 @@ def test_a_long_first_partition_takes_nothing_from_the_random_faults(seed, monke
 
 
 def test_aimed_faults_come_alone_and_within_the_time_limit():
-    system = MemorySystem(links=BusyLinks())
-    system.failover_s = 2
+    system = Replacing(takes_s=1, failover_s=2)
     (first, *others), figures = ran(["kill", "pause", "partition"], 30, system=system)
     aimed = [(row["fault"], row["targets"]) for row in figures["effects"][1:5]]
-    assert aimed[0][1][:2] == ["unheard", LEADER]
-    assert aimed[1][1][0] == "bridge" and aimed[1][1][-1] == LEADER
-    assert aimed[2:] == [("pause", [LEADER]), ("kill", [1, 2, 3])]
+    _, second, third, *_ = system.leaders
+    assert aimed[0][1][:2] == ["unheard", second]
+    assert aimed[1][1][0] == "bridge" and aimed[1][1][-1] == third
+    assert aimed[2:] == [("pause", [third]), ("kill", [1, 2, 3])]
     assert all(one.ended < following.begun for one, following in pairwise(others[:5]))
     assert others[-1].ended - first.ended <= 30.001e9
 
 
-@pytest.mark.parametrize("failover_s", [2, 12])
-def test_without_a_time_limit_all_aimed_faults_run_and_then_random_ones(failover_s):
-    system = MemorySystem(links=BusyLinks())
-    system.failover_s = failover_s
+@pytest.mark.parametrize(("failover_s", "stated_s"), [(2, 2), (12, 12), (12, None)])
+def test_without_a_time_limit_all_aimed_faults_run_and_then_random_ones(failover_s, stated_s):
+    system = Replacing(takes_s=failover_s - 0.5, failover_s=stated_s)
     (_, *others), figures = ran(["kill", "pause", "partition"], None, system=system)
     assert [row["targets"][0] for row in figures["effects"][1:3]] == ["unheard", "bridge"]
     lasted_s = [(each.ended - each.begun) / 1e9 for each in others]
     assert lasted_s[:4] == pytest.approx([2 * failover_s] * 3 + [1])
     assert len(others) > 4
+    assert "aimed" not in figures[NOT_TRIED] and inconclusive.UNTESTED not in figures
+
+
+@pytest.mark.parametrize(
+    ("options", "aimed", "reason"),
+    [
+        ({"limit_s": 30}, "partition:unheard, partition:bridge, pause:one", not_tried.NO_TIME),
+        ({"limit_s": 90}, "pause:one", not_tried.NO_TIME),
+        ({"pace": 4}, "partition:unheard, partition:bridge, pause:one", not_tried.HURRIED),
+        ({"each_s": 30}, "partition:unheard, partition:bridge, pause:one", not_tried.IN_TURN),
+    ],
+)
+def test_aimed_faults_that_are_left_out_are_named(options, aimed, reason):
+    system = Replacing(takes_s=11, failover_s=12)
+    _, figures = ran(["partition", "pause"], system=system, **{"limit_s": None} | options)
+    assert figures[NOT_TRIED].startswith(f"the aimed faults {aimed} {reason};")
 
 
 @pytest.mark.parametrize(("typed_s", "waits_s"), [(None, 60), (60, 60), (180, 180), (1, 40)])
@@ -249,9 +390,7 @@ def test_the_figures_name_the_faults_that_ran_and_the_others():
 
 
 def test_a_run_without_another_leader_names_each():
-    system = Electing(links=BusyLinks())
-    system.failover_s = None
-    _, figures = ran(["partition:one"], system=system)
+    _, figures = ran(["kill:one"])
     assert figures[inconclusive.LEADERS] == to_author(inconclusive.SAME_LEADERS)
     assert "--each" in to_author(inconclusive.SAME_LEADERS)
 

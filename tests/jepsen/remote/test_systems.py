@@ -23,7 +23,7 @@ def check_run(cluster, user, faults, *options):
     arguments = [
         f"--nodes={nodes}",
         f"--nemesis={faults}",
-        "--each=3",
+        "--each=6",
         "--rate=20",
         "--output=json",
     ]

@@ -6,7 +6,9 @@ from collections import defaultdict
 
 import pytest
 
+from jepsen.clients.client import Failed
 from jepsen.fault_words import DEFAULT_FAULTS
+from jepsen.faults import inconclusive
 from jepsen.histories.operation import INVOKE
 from jepsen.live import not_tried
 from jepsen.live.not_tried import NOT_TRIED
@@ -61,6 +63,38 @@ def test_without_a_known_leader_the_fault_hits_the_node_of_the_holder():
 def test_a_holder_lets_go_wherever_the_time_limit_falls(limit_s):
     verdict, _ = run(UNTOLD_HOLDER.twin(), LivePlan(["pause"], limit_s, SEED))
     assert verdict.valid
+
+
+class Refusing(ToySystem):
+    """Its clients fail for `fails_s` after the first kill."""
+
+    fails_s = 0
+    _fails_until = None
+
+    def kill(self, node):
+        self._fails_until = self._fails_until or self.cluster.clock.now + self.fails_s
+        super().kill(node)
+
+    def client(self, kind, node):
+        client = super().client(kind, node)
+        invoke = client.invoke
+
+        async def refuse(f, value):
+            if self.cluster.clock.now < (self._fails_until or 0):
+                raise Failed("not connected")
+            return await invoke(f, value)
+
+        client.invoke = refuse
+        return client
+
+
+@pytest.mark.parametrize(("fails_s", "unmet"), [(50, []), (90, ["slow:one"])])
+def test_a_fault_waits_for_a_working_client_until_the_start_timeout(fails_s, unmet, monkeypatch):
+    monkeypatch.setattr(Refusing, "fails_s", fails_s)
+    plan = LivePlan(["kill:one", "slow:one"], None, SEED, each_s=2, rate=20)
+    verdict, _ = run(STALE_READS.twin(), plan, Refusing)
+    said = inconclusive.met_no_client(unmet).text(is_built_in=False)
+    assert (verdict.valid, verdict.doubts()) == ((None, [said]) if unmet else (True, []))
 
 
 class Counting(ToySystem):

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from cli.debug_bundle import redaction
+from metadata.input import redaction
 from tests.growth import grows_linearly
 
 HIDDEN = redaction.HIDDEN
@@ -86,6 +86,8 @@ def test_of_a_file_that_is_no_toml_only_what_is_known_is_shown() -> None:
         "ssl.pass=hunter2 node=1",
         "db_pwd: hunter2 node=1",
         "passwd=hunter2 node=1",
+        "run --db-password hunter2 node=1",
+        "run --token 'a hunter2' node=1",
         "secret=hunter2 node=1",
         "token: hunter2 node=1",
         "credential=hunter2 node=1",

@@ -1,4 +1,4 @@
-"""Hides secrets in settings and logs before they go into a debug bundle."""
+"""Hides secrets in settings and logs before they go into a debug bundle or a bug report."""
 
 from __future__ import annotations
 
@@ -32,6 +32,11 @@ _SPOKEN = re.compile(
 
 An unquoted value ends at the next space, since a comma or a bracket may belong to the secret.
 """
+_FLAG = re.compile(
+    rf"(--[\w-]{{0,30}}(?:{_WORDS})[\w-]{{0,30}} )(\"[^\"\n]*\"?|'[^'\n]*'?|[^\s-]\S*)",
+    re.IGNORECASE,
+)
+"""`--password secret` in a command line."""
 _NAME = re.compile(r"[a-z]+(\.[\w-]+)+")
 _LINE = re.compile(r"\s*[\"']?([\w.\-]{1,100})[\"']?\s*=\s*(.{0,200})")
 
@@ -56,7 +61,7 @@ def value_of(name: str, value: Any) -> Any:
 
 def log_text(text: str) -> str:
     """Return the text of a log with passwords, tokens and private keys redacted."""
-    text = _PEM.sub(rf"\g<1>{HIDDEN}", text)
+    text = _FLAG.sub(rf"\g<1>{HIDDEN}", _PEM.sub(rf"\g<1>{HIDDEN}", text))
     return _USER.sub(f"://{HIDDEN}@", _SPOKEN.sub(rf"\g<1>{HIDDEN}", text))
 
 
