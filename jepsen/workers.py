@@ -4,7 +4,7 @@ the system has recovered, and finally to read all data back."""
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Collection, Hashable
 from math import inf
 from random import Random
 from typing import Any, Final
@@ -33,8 +33,10 @@ class Awaited:
     """Tracks which operations must still succeed after all faults have ended, to show that the
     system under test has recovered. The clients keep working until they have."""
 
-    def __init__(self, expects: Expects) -> None:
+    def __init__(self, expects: Expects, quiet_keys: Collection[Hashable] = ()) -> None:
+        """`quiet_keys` are those that the workload no longer writes. It may add to them later."""
         self._expects = expects
+        self._quiet_keys = quiet_keys
         self._keys: set[Hashable] = set(expects.keys)
         self._needs = list(expects.needs.values())
         self._failed: set[str] = set()
@@ -71,11 +73,12 @@ class Awaited:
         """Return whether the system under test has proved that it works again after all faults
         ended.
 
-        Since then, a write must have succeeded on each key that the workload lists, and so must
-        each kind of read or write that has ever failed. The workload's own conditions, such as that
-        a consumer got a record, must have been met too.
+        Since then, a write must have succeeded on each key that the workload still writes, and so
+        must each kind of read or write that has ever failed. The workload's own conditions, such as
+        that a consumer got a record, must have been met too.
         """
-        return not self._keys and not self._needs and self._failed <= self._back
+        is_written = self._keys.issubset(self._quiet_keys)
+        return is_written and not self._needs and self._failed <= self._back
 
 
 class RunContext(ABC):
@@ -95,7 +98,7 @@ class RunContext(ABC):
         normal, and replacing a client for each would keep a group rebalancing. Simulations keep
         their clients, which are under test themselves."""
         self.expects = expects_of(workload)
-        self.awaited = Awaited(self.expects)
+        self.awaited = Awaited(self.expects, getattr(workload, "quiet_keys", ()))
         self._invoked: dict[int | str, Invocation] = {}
         self._note = note
         self._processes = 0

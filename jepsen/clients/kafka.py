@@ -36,6 +36,13 @@ too gets another prefix."""
 ONCE: Final = {"acks": 1, "enable.idempotence": False, "retries": 0}
 """With these settings, a producer waits only for the leader's acknowledgement, and never
 retries."""
+SMALL_FETCHES: Final = {
+    "max.partition.fetch.bytes": 2048,
+    "fetch.max.bytes": 8192,
+    "message.max.bytes": 8192,  # librdkafka allows no lower `fetch.max.bytes`
+}
+"""With these settings, a consumer that is behind reaches both limits of a fetch. A run's records
+are too few and too small for the default limits."""
 PARTITIONS: Final = 2
 """Each test topic has this many partitions. Workloads number the partitions across all topics, and
 call these numbers keys: 0 and 1 are in the first topic."""
@@ -126,16 +133,15 @@ class KafkaClient:
             "socket.timeout.ms": 1000,  # then it retries: this tests idempotence
             "reconnect.backoff.max.ms": 500,
         }
-        self._producer = Producer(
-            {
-                **settings,
-                "acks": "all",
-                "enable.idempotence": True,  # else retries may duplicate records
-                "linger.ms": 0,
-                "delivery.timeout.ms": int(SEND_S * 1000),
-                **more.get("producer", {}),
-            }
-        )
+        self._producer_settings = {
+            **settings,
+            "acks": "all",
+            "enable.idempotence": True,  # else retries may duplicate records
+            "linger.ms": 0,
+            "delivery.timeout.ms": int(SEND_S * 1000),
+            **more.get("producer", {}),
+        }
+        self._producer = Producer(self._producer_settings)
         self._settings = {
             **settings,
             "group.id": name,

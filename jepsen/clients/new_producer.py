@@ -6,10 +6,13 @@ batches never overtake each other. Java's producer does not wait, and these foll
 1. Its first two batches go to a leader that has stopped responding.
 2. When another broker leads, the later batches go there, although the first are still outstanding.
 3. It retries whatever has no acknowledgement, in order.
-4. If the oldest batch is refused as out of order, it is given up. The others are sent again under a
-   new epoch (KIP-360).
+4. If the oldest batch is refused as out of order, it is sent again under a new epoch (KIP-360).
+   librdkafka would give it up.
 
-A broker that has accepted the batches of step 2 ends up with the second record behind them.
+A broker that has accepted the batches of step 2 ends up with the first records behind them.
+
+Each producer also retries its last batch after the acknowledgement, as if that had been lost. A
+broker that stores this retry, or refuses it as out of order, ends up with a duplicate.
 """
 
 from __future__ import annotations
@@ -124,6 +127,8 @@ class _Producer:
         if is_outstanding and await self._has_successor(former):
             await self._overtake()
         await self._send_in_order(deadline_s)
+        if len(self.offsets) == len(self._values):
+            await self._send_until_acknowledged(len(self._values) - 1, deadline_s)
 
     async def _has_successor(self, former: int) -> bool:
         """Ask the brokers in turn until one names another leader, for at most SUCCESSOR_S."""
@@ -144,25 +149,23 @@ class _Producer:
                 return
 
     async def _send_in_order(self, deadline_s: float) -> None:
-        network = self._client.network
         for position in range(len(self._values)):
-            while position not in self.offsets:
-                if network.now_s() >= deadline_s:
-                    return
-                error = await self._produce(position)
-                if error is None:
-                    break
-                if error.code is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
-                    self._begin_epoch_after(position)
-                    break
-                if not error.retriable:
-                    return
-                self._client.routes.rotate()
-                await network.sleep(BACKOFF_S)
+            if position not in self.offsets:
+                await self._send_until_acknowledged(position, deadline_s)
+            if position not in self.offsets:
+                return
 
-    def _begin_epoch_after(self, position: int) -> None:
-        self._epoch += 1
-        self._first_of_epoch = position + 1
+    async def _send_until_acknowledged(self, position: int, deadline_s: float) -> None:
+        """Send one batch. Give up at the deadline, or after an error that no retry can cure."""
+        network = self._client.network
+        while network.now_s() < deadline_s and (error := await self._produce(position)):
+            if error.code is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
+                self._epoch += 1
+                self._first_of_epoch = position
+            elif not error.retriable:
+                return
+            self._client.routes.rotate()
+            await network.sleep(BACKOFF_S)
 
     async def _produce(self, position: int) -> ClientError | None:
         """Send one batch once, and return its error."""

@@ -104,7 +104,21 @@ SIMULATED: Final = (
     Trial("remove-before-the-manifest", "simulated", "tiered", "lost-object"),
     Trial("keep-uploads-of-former-leaders", "simulated", "orphaned-upload", "unsettled-tier"),
 )
+_DEFAULT: Final = "kill,pause,partition,slow,loss"
+REPORTED: Final = (
+    Trial("answer-failed-writes-with-offset-zero", "live", _DEFAULT, LOST),
+    Trial("rewind-consumers-on-failover", "live", _DEFAULT, "nonmonotonic-poll"),
+    Trial("drop-open-transactions-on-failover", "live", _DEFAULT, LOST, "txn"),
+    Trial("forget-markers-on-failover", "live", _DEFAULT, f"G1a {LOST}", "txn"),
+    Trial("keep-offsets-of-an-earlier-term", "live", _DEFAULT, "lost-commit", "offsets"),
+    Trial("refuse-repeated-commits", "live", _DEFAULT, "G1a", "txn"),
+    Trial("refuse-repeated-batches", "live", _DEFAULT, "duplicate"),
+    Trial("hide-records-until-the-next-write", "live", _DEFAULT, "unseen"),
+    Trial("hide-records-at-the-fetch-limit", "live", _DEFAULT, "poll-skip int-poll-skip"),
+)
+"""The bugs of `jepsen.mutants.reported`, which the default faults must reveal."""
 LIVE: Final = (
+    *REPORTED,
     Trial("ack-before-sync", "live", "power:all", LOST),
     Trial("never-sync", "live", "power:all", f"ended {LOST}"),
     Trial("ack-before-quorum", "live", "partition:one", LOST),
@@ -115,6 +129,7 @@ LIVE: Final = (
     Trial("accept-every-sequence", "live", "kill:one,partition:clients", "duplicate"),
     Trial("accept-any-first-sequence", "live", "freeze:one", "int-nonmonotonic-send"),
     Trial("take-commits-of-zombies", "live", "pause:one", "zombie-commit", "offsets"),
+    Trial("keep-the-epoch", "live", "kill:one", LOST, "txn"),
     Trial(
         "serve-aborted-records", "live", "kill:one", "unexpected duplicate-copy G1a", "copy-once"
     ),

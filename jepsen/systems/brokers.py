@@ -10,7 +10,7 @@ from types import MappingProxyType
 from typing import ClassVar, NamedTuple
 
 from jepsen.clients import reassignments
-from jepsen.clients.blocking import ask_any
+from jepsen.clients.blocking import ask, ask_any
 from jepsen.clients.client import Client
 from jepsen.clients.groups import static_name
 from jepsen.clients.subprocess_client import SubprocessClient
@@ -19,7 +19,7 @@ from jepsen.links.relay import PassThrough, Relay
 from jepsen.systems.kafka_clients import KafkaClients
 from jepsen.systems.processes import Processes
 from partitions import wire
-from partitions.client import Address, TopicPartition
+from partitions.client import Address, CoordinatorDestination, TopicPartition
 from partitions.client.security import Security
 
 
@@ -49,6 +49,7 @@ class BrokerSystem(Processes):
     """After `stop`: whatever the run could not remove from the cluster."""
     _scattered = False
     """Whether a reassignment has left partitions with few replicas, which `heal` has to undo."""
+    _has_offset_clients = False
 
     @cached_property
     def clients(self) -> dict[int, int]:
@@ -90,6 +91,23 @@ class BrokerSystem(Processes):
         """Return the address at which clients reach the node."""
         return Address(self.links.address(node), self.clients[node])
 
+    def leader(self) -> int | None:
+        """Return the node that aimed faults hit: the controller, or in the workload `offsets` the
+        group's coordinator, since only that one serves its clients."""
+        return self._coordinator() if self._has_offset_clients else self.controller()
+
+    def controller(self) -> int | None:
+        """Return the node of the controller, or None if that is unknown."""
+        return None
+
+    def _coordinator(self) -> int | None:
+        group = CoordinatorDestination(self._workload_clients.group_of("offsets"))
+        nodes, security = {self.address(n): n for n in self.nodes}, self.client_security.security
+        for broker in map(self.address, self.running()):
+            if found := ask(broker, lambda client: client.look_up(group), security):
+                return nodes.get(found.address)
+        return None
+
     def current_leaders(self) -> Mapping[Hashable, int | None]:
         parts = self._partitions().items()
         return {partition: part.leader_id for partition, part in parts if part.leader_id >= 0}
@@ -127,9 +145,14 @@ class BrokerSystem(Processes):
             security=self.client_security.security,
         )
 
+    @cached_property
+    def _workload_clients(self) -> KafkaClients:
+        return self.kafka_clients()
+
     def client(self, kind: str, node: int) -> Client:
+        self._has_offset_clients |= kind == "offsets"
         instance = static_name(node, self.nodes)
-        client = self.kafka_clients().client(kind, self.addresses(node), instance)
+        client = self._workload_clients.client(kind, self.addresses(node), instance)
         if isinstance(client, SubprocessClient):
             self.client_processes.append(client)
         return client

@@ -6,7 +6,7 @@ import time
 from collections.abc import Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from types import MappingProxyType
 from typing import Final
@@ -18,6 +18,7 @@ from jepsen.clients.kafka import ONCE
 from jepsen.links.links import Links
 from jepsen.systems import kafka_jars as jars
 from jepsen.systems.brokers import BrokerSystem
+from jepsen.systems.kafka_clients import KafkaClients
 from jepsen.workloads import share
 from raftlog.addresses import join
 
@@ -151,5 +152,8 @@ class KafkaAcksOne(KafkaSystem):
     def client(self, kind: str, node: int) -> Client:
         if kind != "queue":
             return super().client(kind, node)
-        clients = replace(self.kafka_clients(), producer_settings=ONCE)
-        return clients.client(kind, self.addresses(node))
+        return self._queue_clients.client(kind, self.addresses(node))
+
+    @cached_property
+    def _queue_clients(self) -> KafkaClients:
+        return replace(self.kafka_clients(), producer_settings=ONCE)

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import json
 import secrets
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
+from itertools import cycle
+from threading import Lock
 from typing import Any, ClassVar
 
 from jepsen.clients import kafka, tables
@@ -28,11 +30,36 @@ from partitions.errors import ErrorCode
 from raftlog.addresses import join
 
 
+class _TransactionClients:
+    """Starts the clients with transactions. Every other one takes over the transactional id of a
+    client that has ended, like an application that is restarted. The rest leave such a client's
+    last transaction to its timeout."""
+
+    def __init__(self) -> None:
+        self._by_id: dict[str, SubprocessClient] = {}
+        self._takes_over = cycle([True, False])
+        self._lock = Lock()
+
+    def start(self, bootstrap: str, name: str, settings: Mapping[str, Any]) -> SubprocessClient:
+        with self._lock:
+            ended = [each for each, client in self._by_id.items() if not client.is_running]
+            for each in ended:
+                del self._by_id[each]
+            takes_over = ended and next(self._takes_over)
+            id_ = ended[0] if takes_over else f"{name}-{secrets.token_hex(8)}"
+            client = self._by_id[id_] = SubprocessClient(
+                "jepsen.clients.transactions:TransactionClient",
+                *(bootstrap, name, id_, json.dumps(settings)),
+            )
+        return client
+
+
 @dataclass(frozen=True)
 class KafkaClients:
     """Creates the workloads' clients and topics for one cluster with Kafka's protocol.
 
-    Brokers are given as pairs of host and port. A client prefers the first one.
+    Brokers are given as pairs of host and port. A client prefers the first one. Use one instance
+    for all clients of a run: they take turns at small fetches, and pass transactional ids on.
     """
 
     kinds: ClassVar[frozenset[str]] = frozenset(
@@ -53,6 +80,12 @@ class KafkaClients:
     """The TLS and SASL settings for the clients that use librdkafka."""
     security: Security = field(default_factory=Security)
     """The TLS and SASL settings for the clients that use our own Kafka client."""
+    _fetch_limits: Iterator[Mapping[str, int]] = field(
+        default_factory=lambda: cycle([kafka.SMALL_FETCHES, {}]), init=False, compare=False
+    )
+    _transaction_clients: _TransactionClients = field(
+        default_factory=_TransactionClients, init=False, compare=False
+    )
 
     def create_topics(self, brokers: Sequence[tuple[str, int]], timeout_s: float = 60) -> None:
         """Create the topics that the workloads need beforehand. Raises Unsuitable."""
@@ -75,7 +108,7 @@ class KafkaClients:
         addresses, network = [Address(*each) for each in brokers], sockets(self.security)
         if kind in ("offsets", "share"):
             partitions = {key: kafka.place(key, self.name) for key in KEYS}
-            group = WorkloadGroup(f"{self.name}-{kind}", network, addresses, partitions)
+            group = WorkloadGroup(self.group_of(kind), network, addresses, partitions)
             if kind == "share":
                 return BlockingClientAdapter(
                     ShareClient(
@@ -92,11 +125,10 @@ class KafkaClients:
             return BlockingClientAdapter(
                 tables.TableClient(network, addresses[0], self.replicas, topic, settings)
             )
+        consumer = next(self._fetch_limits)
         if kind == "txn":
-            return SubprocessClient(
-                "jepsen.clients.transactions:TransactionClient",
-                *(_bootstrap(brokers), self.name, json.dumps(dict(self.client_settings))),
-            )
+            settings = {"common": dict(self.client_settings), "consumer": consumer}
+            return self._transaction_clients.start(_bootstrap(brokers), self.name, settings)
         return kafka.KafkaClient(
             _bootstrap(brokers),
             name=self.name,
@@ -104,7 +136,12 @@ class KafkaClients:
             new_producers=None if self.producer_settings else NewProducers(network, addresses),
             common=self.client_settings,
             producer=self.producer_settings,
+            consumer=consumer,
         )
+
+    def group_of(self, kind: str) -> str:
+        """Return the name of the group that the clients of the kind `offsets` or `share` join."""
+        return f"{self.name}-{kind}"
 
     @property
     def _dead_letter_topic(self) -> str:

@@ -119,8 +119,7 @@ class Quorate(QuorateNodes, BrokerSystem):
             if process.returncode:
                 raise Unsuitable(errors.decode().strip())
 
-    def leader(self) -> int | None:
-        """Return the node of the controller, or None if no broker names one."""
+    def controller(self) -> int | None:
         seen = (ask(self.address(node), describe_quorum) for node in self.clients)
         parts = (
             part

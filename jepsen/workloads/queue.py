@@ -2,12 +2,15 @@
 
 Processes choose the logs to read. With `Subscribe`, some are members of a consumer group that
 assigns the logs.
+
+A write can cure a broker that hides records, or has left a transaction open. So in live runs, two
+logs get no more records once a fault has begun, and the final reads find them as it left them.
 """
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from random import Random
 from typing import Any, ClassVar, Final
@@ -21,6 +24,10 @@ from jepsen.histories.operation import INFO, OK, Op
 from jepsen.workloads.workload import Invocation
 
 KEYS: Final = tuple(range(6))
+QUIET_AFTER_FAULT: Final = 5
+QUIET_AFTER_KILL: Final = 3
+"""These keys get no more records from the first fault on, and from the first `kill` on. They are in
+different topics, so that every subscription still gets records."""
 ASSIGNED_ANEW: Final = 0.03
 """The probability that a process's next operation changes which partitions it reads, in workloads
 without a consumer group."""
@@ -70,6 +77,23 @@ class QueueWorkload:
         self._idle_polls = Counter[int | str]()
         """For each process, the number of its consecutive successful operations that returned no
         record."""
+        self.quiet_keys: set[int] = set()
+        """The partitions that get no more records."""
+        self._quiet_from_next_fault = {QUIET_AFTER_FAULT}
+
+    def expect_fault(self, kinds: Collection[str], is_at_target: Callable[[int], bool]) -> None:
+        if "kill" in kinds:
+            self._quiet_from_next_fault.add(QUIET_AFTER_KILL)
+
+    def fault_begins(self) -> None:
+        """A partition that has no record yet stays in use until a later fault."""
+        self.quiet_keys.update(key for key in self._quiet_from_next_fault if key in self._ends)
+
+    def fault_ended(self, time_ns: int) -> None:
+        """Do nothing: quiet partitions stay quiet."""
+
+    def _busy_keys(self) -> list[int]:
+        return [key for key in KEYS if key not in self.quiet_keys]
 
     def next(self, process: int, random: Random) -> Invocation:
         if process not in self._assigned or random.random() < self.moved:
@@ -78,7 +102,7 @@ class QueueWorkload:
             return how, sorted(random.sample(KEYS, random.randint(1, len(KEYS))))
         if random.random() < 0.5:
             return "poll", [["poll"]]
-        keys = random.choices(KEYS, k=2)
+        keys = random.choices(self._busy_keys(), k=2)
         sent = random.choices(keys, k=random.randint(1, BURST_MAX))
         return "send", [["send", key, self._new_value(key)] for key in sent]
 
@@ -206,7 +230,7 @@ class TransactionsWorkload(QueueWorkload):
     def _part(self, random: Random) -> list[Any]:
         if random.random() < 0.5:
             return ["poll"]
-        key = random.choice(KEYS)
+        key = random.choice(self._busy_keys())
         return ["send", key, self._new_value(key)]
 
     def judge(self, history: Iterable[Op]) -> Verdict:

@@ -23,6 +23,8 @@ class Workload(Protocol):
     - `checks` is a phrase for the report that says which guarantee `judge` checks.
     - `reads_last`, if true, requires a read after the run's last write.
     - `consistency_model` is set from the option `--consistency-model`.
+    - `quiet_keys` is a set to which the workload adds the keys of `expects` that it has stopped
+      writing. They need not accept a write after the last heal.
     - `next_read(process, random)` returns an operation that only reads, or None if there is nothing
       to read yet. Each node then gets a client that runs only these, and never waits for a write.
       During faults, the other clients may then skip the reads that `next` returns.
