@@ -11,6 +11,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, Literal, NamedTuple
 
+from jepsen.fault_words import DEFAULT_FAULTS
+
 Level = Literal["simulated", "live"]
 
 
@@ -104,7 +106,7 @@ SIMULATED: Final = (
     Trial("remove-before-the-manifest", "simulated", "tiered", "lost-object"),
     Trial("keep-uploads-of-former-leaders", "simulated", "orphaned-upload", "unsettled-tier"),
 )
-_DEFAULT: Final = "kill,pause,partition,slow,loss"
+_DEFAULT: Final = ",".join(DEFAULT_FAULTS)
 REPORTED: Final = (
     Trial("answer-failed-writes-with-offset-zero", "live", _DEFAULT, LOST),
     Trial("rewind-consumers-on-failover", "live", _DEFAULT, "nonmonotonic-poll"),

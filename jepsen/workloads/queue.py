@@ -39,6 +39,11 @@ BURST_MAX: Final = 4
 PARTS_MAX: Final = 4
 """A random transaction begins with one poll or one group of sends. Fewer than this many single
 sends and polls are added to that."""
+LONG_TRANSACTIONS: Final = 2
+LONG_POLLS: Final = 15
+"""Before each fault of a live run, `LONG_TRANSACTIONS` send to all partitions that are in use, and
+then poll this often. Their own records hold back the last stable offset, so the polls wait, and the
+transactions are still open when the fault begins."""
 IDLE_POLLS_MAX: Final = queue.IDLE_POLLS_MAX
 """The final reads give up after this many empty polls in a row. Records that have not arrived by
 then are lost."""
@@ -205,6 +210,11 @@ class TransactionsWorkload(QueueWorkload):
         self._doubtful: list[set[tuple[int, int]]] = []
         """For each transaction with an unknown outcome, the records that it sent, as pairs of a
         partition's number and a value."""
+        self._long_transactions_due = 0
+
+    def expect_fault(self, kinds: Collection[str], is_at_target: Callable[[int], bool]) -> None:
+        super().expect_fault(kinds, is_at_target)
+        self._long_transactions_due = LONG_TRANSACTIONS
 
     def ended(self, op: Op) -> None:
         super().ended(op)
@@ -222,6 +232,10 @@ class TransactionsWorkload(QueueWorkload):
         return is_torn and not any(self._starts.values())
 
     def next(self, process: int, random: Random) -> Invocation:
+        if self._long_transactions_due and process in self._assigned:
+            self._long_transactions_due -= 1
+            sends = [["send", key, self._new_value(key)] for key in self._busy_keys()]
+            return "txn", [*sends, *(["poll"] for _ in range(LONG_POLLS))]
         f, value = super().next(process, random)
         if f == "assign":
             return f, value

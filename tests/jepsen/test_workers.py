@@ -6,10 +6,11 @@ from random import Random
 from typing import Any
 
 from jepsen.clients.client import AsyncClient, Failed
-from jepsen.histories.operation import Op
+from jepsen.histories.operation import OK, Op
 from jepsen.workers import RETRY_S, ClientWorker, RunContext
 from jepsen.workloads.admin import Admin
 from jepsen.workloads.lock import LockWorkload
+from jepsen.workloads.queue import KEYS, QueueWorkload
 
 
 class Refusing:
@@ -41,6 +42,18 @@ async def test_reads_that_fail_at_once_are_spread_over_time() -> None:
     await ClientWorker(context, 0, Random(1)).read_all()
     assert len(history) > 100
     assert context.slept_s >= RETRY_S * len(history) / 2 - RETRY_S
+
+
+def test_only_quiet_keys_need_no_write_after_the_heal():
+    workload = QueueWorkload()
+    context = Context(workload, 10, lambda op: None)
+    context.healed = True
+    for key in KEYS[2:]:
+        context.record(OK, 0, ("send", [["send", key, [0, 1]]]))
+    workload.quiet_keys.add(0)
+    assert not context.awaited.is_over()
+    workload.quiet_keys.add(1)
+    assert context.awaited.is_over()
 
 
 async def test_a_dead_client_is_replaced_but_not_at_every_failure():

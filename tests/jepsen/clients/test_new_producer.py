@@ -49,6 +49,18 @@ def test_a_new_producer_keeps_its_order_through_a_change_of_the_leader():
     assert_catches("accept-any-first-sequence", "overtaken", send_while_the_leader_freezes)
 
 
+def send_without_faults():
+    cluster, _ = with_partition(3, NODES)
+    cluster.run(producers_of(cluster).send(TOPIC, 0, [1, 2, 3], timeout_s=5))
+    assert stored(cluster) == [1, 2, 3], "duplicated"
+
+
+@pytest.mark.parametrize("mutant", ["refuse-repeated-batches", "accept-every-sequence"])
+def test_a_retry_that_is_not_recognized_leaves_a_duplicate(mutant):
+    send_without_faults()
+    assert_catches(mutant, "duplicated", send_without_faults)
+
+
 def test_only_some_sends_get_a_new_producer():
     cluster, _ = with_partition(3, NODES)
     producers = producers_of(cluster)

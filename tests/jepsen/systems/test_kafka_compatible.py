@@ -17,6 +17,7 @@ from partitions.client.groups.descriptions import list_groups
 from partitions.client.sockets import run
 from raftlog import free_ports
 from raftlog.addresses import split
+from tests.live.waiting import wait_for
 from tests.soak import first
 
 NAME = "kafka-compatible"
@@ -121,3 +122,11 @@ def test_a_running_cluster_is_left_as_it_was_found(kafka, tmp_path, workload) ->
         "",
     ]
     assert leftovers(clients, brokers) == before
+
+
+def test_the_faults_of_offsets_aim_at_the_coordinator(kafka, tmp_path):
+    system = runs.adapter_of(NAME, {"bootstrap": kafka.bootstrap})(tmp_path, None, (1,))
+    assert system.leader() is None
+    with closing(system.client("offsets", 1)):
+        assert wait_for(system.leader, 30, "a coordinator") == 1
+    system.stop()

@@ -16,7 +16,7 @@ from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Op
 from jepsen.reports import losses
 from jepsen.user_errors import check_result
 from jepsen.workloads import WORKLOADS, judging
-from jepsen.workloads.queue import KEYS, QueueWorkload, Subscribe
+from jepsen.workloads.queue import KEYS, LONG_POLLS, LONG_TRANSACTIONS, QueueWorkload, Subscribe
 from jepsen.workloads.results import results_of
 from jepsen.workloads.share import ShareWorkload
 from jepsen.workloads.workload import Invocation, Workload
@@ -341,6 +341,38 @@ def test_nobody_waits_for_records_that_were_deleted() -> None:
     queue.ended(Op(OK, 2, "trim", [[0, 5]]))
     assert queue.last(3) == ("assign", list(KEYS))
     assert queue.last(3) is None
+
+
+@pytest.mark.parametrize("name", ["queue", "subscribe", "txn"])
+def test_some_partitions_stay_quiet_after_a_fault_and_are_still_read(name):
+    workload, random = WORKLOADS[name](), Random(1)
+    loop = Loop(workload, sound(name))
+
+    def written_after(kind):
+        workload.expect_fault({kind}, lambda process: True)
+        workload.fault_begins()
+        workload.fault_ended(0)
+        start = len(loop.history)
+        for _ in range(100):
+            loop._do(0, workload.next(0, random))
+        written = (workload.expects.written(op.f, op.value) for op in loop.history[start:])
+        return set().union(*written)
+
+    assert written_after("pause") == set(KEYS), "no partition had a record to hide yet"
+    assert written_after("pause") == {0, 1, 2, 3, 4}
+    assert written_after("kill") == written_after("pause") == {0, 1, 2, 4}
+    assert judging.judge(loop.run(random), WORKLOADS[name]()).valid
+
+
+def test_a_fault_meets_open_transactions_in_every_partition():
+    workload, random = WORKLOADS["txn"](), Random(1)
+    workload.expect_fault({"pause"}, lambda process: True)
+    assert workload.next(0, random)[0] == "assign"
+    for _ in range(LONG_TRANSACTIONS):
+        f, parts = workload.next(0, random)
+        assert workload.expects.written(f, parts) == list(KEYS)
+        assert parts[len(KEYS) :] == [["poll"]] * LONG_POLLS
+    assert len(workload.next(0, random)[1]) < LONG_POLLS
 
 
 @pytest.mark.parametrize("end", [INFO, FAIL])
