@@ -106,17 +106,19 @@ SIMULATED: Final = (
     Trial("remove-before-the-manifest", "simulated", "tiered", "lost-object"),
     Trial("keep-uploads-of-former-leaders", "simulated", "orphaned-upload", "unsettled-tier"),
 )
+SKIPPED: Final = "poll-skip int-poll-skip"
+"""A record that consumers miss shows as one of these, before the final reads can call it lost."""
 _DEFAULT: Final = ",".join(DEFAULT_FAULTS)
 REPORTED: Final = (
     Trial("answer-failed-writes-with-offset-zero", "live", _DEFAULT, LOST),
     Trial("rewind-consumers-on-failover", "live", _DEFAULT, "nonmonotonic-poll"),
-    Trial("drop-open-transactions-on-failover", "live", _DEFAULT, LOST, "txn"),
-    Trial("forget-markers-on-failover", "live", _DEFAULT, f"G1a {LOST}", "txn"),
+    Trial("drop-open-transactions-on-failover", "live", _DEFAULT, f"{SKIPPED} {LOST}", "txn"),
+    Trial("forget-markers-on-failover", "live", _DEFAULT, f"G1a {SKIPPED} {LOST}", "txn"),
     Trial("keep-offsets-of-an-earlier-term", "live", _DEFAULT, "lost-commit", "offsets"),
     Trial("refuse-repeated-commits", "live", _DEFAULT, "G1a", "txn"),
     Trial("refuse-repeated-batches", "live", _DEFAULT, "duplicate"),
     Trial("hide-records-until-the-next-write", "live", _DEFAULT, "unseen"),
-    Trial("hide-records-at-the-fetch-limit", "live", _DEFAULT, "poll-skip int-poll-skip"),
+    Trial("hide-records-at-the-fetch-limit", "live", _DEFAULT, f"{SKIPPED} {LOST}"),
 )
 """The bugs of `jepsen.mutants.reported`, which the default faults must reveal."""
 LIVE: Final = (

@@ -124,9 +124,13 @@ def test_a_running_cluster_is_left_as_it_was_found(kafka, tmp_path, workload) ->
     assert leftovers(clients, brokers) == before
 
 
+@pytest.mark.live
 def test_the_faults_of_offsets_aim_at_the_coordinator(kafka, tmp_path):
     system = runs.adapter_of(NAME, {"bootstrap": kafka.bootstrap})(tmp_path, None, (1,))
-    assert system.leader() is None
-    with closing(system.client("offsets", 1)):
-        assert wait_for(system.leader, 30, "a coordinator") == 1
-    system.stop()
+    try:
+        system.start()
+        assert system.leader() is None
+        with closing(system.client("offsets", 1)):
+            assert wait_for(system.leader, 30, "a coordinator") == 1
+    finally:
+        system.stop()
