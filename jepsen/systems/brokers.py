@@ -16,7 +16,7 @@ from jepsen.clients.groups import static_name
 from jepsen.clients.subprocess_client import SubprocessClient
 from jepsen.links.kafka_relay import KafkaRelay, RequestFaults
 from jepsen.links.relay import PassThrough, Relay
-from jepsen.systems.kafka_clients import KafkaClients
+from jepsen.systems.kafka_clients import KafkaClients, group_name
 from jepsen.systems.processes import Processes
 from partitions import wire
 from partitions.client import Address, CoordinatorDestination, TopicPartition
@@ -101,7 +101,7 @@ class BrokerSystem(Processes):
         return None
 
     def _coordinator(self) -> int | None:
-        group = CoordinatorDestination(self._workload_clients.group_of("offsets"))
+        group = CoordinatorDestination(group_name(self._workload_clients.name, "offsets"))
         nodes, security = {self.address(n): n for n in self.nodes}, self.client_security.security
         for broker in map(self.address, self.running()):
             if found := ask(broker, lambda client: client.look_up(group), security):

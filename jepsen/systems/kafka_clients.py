@@ -81,7 +81,7 @@ class KafkaClients:
     security: Security = field(default_factory=Security)
     """The TLS and SASL settings for the clients that use our own Kafka client."""
     _fetch_limits: Iterator[Mapping[str, int]] = field(
-        default_factory=lambda: cycle([kafka.SMALL_FETCHES, {}]), init=False, compare=False
+        default_factory=lambda: cycle([{}, kafka.SMALL_FETCHES]), init=False, compare=False
     )
     _transaction_clients: _TransactionClients = field(
         default_factory=_TransactionClients, init=False, compare=False
@@ -108,7 +108,7 @@ class KafkaClients:
         addresses, network = [Address(*each) for each in brokers], sockets(self.security)
         if kind in ("offsets", "share"):
             partitions = {key: kafka.place(key, self.name) for key in KEYS}
-            group = WorkloadGroup(self.group_of(kind), network, addresses, partitions)
+            group = WorkloadGroup(group_name(self.name, kind), network, addresses, partitions)
             if kind == "share":
                 return BlockingClientAdapter(
                     ShareClient(
@@ -138,10 +138,6 @@ class KafkaClients:
             producer=self.producer_settings,
             consumer=consumer,
         )
-
-    def group_of(self, kind: str) -> str:
-        """Return the name of the group that the clients of the kind `offsets` or `share` join."""
-        return f"{self.name}-{kind}"
 
     @property
     def _dead_letter_topic(self) -> str:
@@ -185,6 +181,11 @@ class KafkaClients:
 
     def _is_own(self, name: str) -> bool:
         return name in (self.name, self._dead_letter_topic) or name.startswith(f"{self.name}-")
+
+
+def group_name(prefix: str, kind: str) -> str:
+    """Return the name of the group that the clients of the kind `offsets` or `share` join."""
+    return f"{prefix}-{kind}"
 
 
 def _bootstrap(brokers: Sequence[tuple[str, int]]) -> str:
