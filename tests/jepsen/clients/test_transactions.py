@@ -56,6 +56,7 @@ def test_some_transactions_are_aborted_and_some_fenced(client):
 
 
 @pytest.mark.live
+@pytest.mark.bad_day
 def test_a_refused_commit_has_failed_and_the_client_goes_on(client, kafka):
     kafka.fail_next("EndTxn", "INVALID_TXN_STATE")
     with pytest.raises(Failed, match="INVALID_TXN_STATE"):
@@ -65,6 +66,7 @@ def test_a_refused_commit_has_failed_and_the_client_goes_on(client, kafka):
 
 
 @pytest.mark.live
+@pytest.mark.bad_day
 def test_a_commit_that_is_fenced_after_an_unanswered_attempt_is_unknown(client, kafka):
     kafka.lose_next("EndTxn")
     kafka.fail_next("EndTxn", "PRODUCER_FENCED")
