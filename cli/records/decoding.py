@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from functools import cache
+from functools import cache, lru_cache, partial
 from typing import Final
 
 from cli.records.rendering import Decoded
 from cli.terminal.output import note
 from partitions.records import Record
-from partitions.records.unpacking import PartitionRecords
+from partitions.records.unpacking import Headers, PartitionRecords
 from partitions.registry.formats import InvalidData
 from partitions.tools.admin.connecting import run
 from partitions.tools.admin.queues.dead_letters import topic_of
@@ -18,6 +18,7 @@ from partitions.tools.registry_client.client import RegistryClient
 from partitions.tools.registry_client.connecting import registry_of
 from partitions.tools.registry_client.serdes import (
     HEADERS,
+    SCHEMAS_KEPT_MAX,
     FramedField,
     RegistryDecoder,
     UnknownSchema,
@@ -36,7 +37,8 @@ class Decoding:
     """
 
     def __init__(self, target: Target) -> None:
-        self._decoder = RegistryDecoder(RegistryClient(registry_of(target)))
+        decoder = RegistryDecoder(RegistryClient(registry_of(target)))
+        self._for_schema = lru_cache(SCHEMAS_KEPT_MAX)(decoder.for_schema)
         self._final_topic = cache(lambda topic: run(target, final_topic, topic))
         self._warned: set[tuple[str, str, object]] = set()
         self._has_warned_of_fields = False
@@ -44,53 +46,67 @@ class Decoding:
 
     def __call__(self, records: PartitionRecords, field: str) -> list[Decoded]:
         """Decode each record's "key" or "value", as `of_record` does."""
-        topic, partition = records.topic, records.partition
-        rows = range(len(records))
-        return [self.of_record(topic, partition, records.record(row), field) for row in rows]
+        decode = partial(self._decoded, records.topic, records.partition, field)
+        column = records.keys if field == "key" else records.values
+        return list(map(decode, records.offsets, column, records.headers))
 
     def of_record(self, topic: str, partition: int, record: Record, field: str) -> Decoded:
         """Decode a record's "key" or "value" by its registered schema. Return it as JSON types with
         a description of the schema, or None if it has no schema or cannot be decoded."""
-        if (frame := _frame(record, field)) is None:
+        data = record.key if field == "key" else record.value
+        return self._decoded(topic, partition, field, record.offset, data, record.headers)
+
+    def _decoded(
+        self,
+        topic: str,
+        partition: int,
+        field: str,
+        offset: int,
+        data: bytes | None,
+        headers: Headers,
+    ) -> Decoded:
+        if (frame := _frame(field, data, headers)) is None:
             return None
-        owner = self._owner(topic, record)
+        named, payload = frame
         try:
-            found = self._decoder.decode(owner, field, frame)
+            decoder = self._for_schema(self._owner(topic, headers), field, named)
+            value, name = decoder.decode(payload)
         except InvalidData as error:
             # A key that is a serialized integer begins with a zero byte, like a schema id. So an
             # unknown schema in a key is not counted as a failure.
             is_number = field == "key" and isinstance(error, UnknownSchema)  # Those start with 0.
             self._failed += not is_number
-            kind = (topic, field, is_number or frame.schema)
+            kind = (topic, field, is_number or named)
             if kind not in self._warned and len(self._warned) < WARNINGS_MAX:
                 self._warned.add(kind)
                 note(
-                    f"quorate: warning: the {field} at offset {record.offset} of {topic} "
+                    f"quorate: warning: the {field} at offset {offset} of {topic} "
                     f"partition {partition} is printed as it is. {error}"
                 )
             return None
-        schema = self._decoder.schema(owner, field, frame.schema)
-        if not self._has_warned_of_fields and schema.has_unknown_fields(frame.payload):
+        if not self._has_warned_of_fields and decoder.schema.has_unknown_fields(payload):
             self._has_warned_of_fields = True
             note(
-                f"quorate: warning: the {field} at offset {record.offset} of {topic} partition "
-                f"{partition} has Protobuf fields that schema {frame.schema} does not describe. "
+                f"quorate: warning: the {field} at offset {offset} of {topic} partition "
+                f"{partition} has Protobuf fields that schema {named} does not describe. "
                 "Such fields are not printed; a copy without --decode keeps them"
             )
-        return found.value, found.description
+        return value, decoder.description(name)
 
     def for_filter(self, topic: str, record: Record, field: str) -> tuple[object] | None:
         """Decode a key or value for a filter (`cli.records.filters.Decode`). Failures are silent,
         because only printed records get a warning."""
-        if (frame := _frame(record, field)) is None:
+        data = record.key if field == "key" else record.value
+        if (frame := _frame(field, data, record.headers)) is None:
             return None
         try:
-            return (self._decoder.decode(self._owner(topic, record), field, frame).value,)
+            decoder = self._for_schema(self._owner(topic, record.headers), field, frame.schema)
+            return (decoder.decode(frame.payload).value,)
         except InvalidData:
             return None
 
-    def _owner(self, topic: str, record: Record) -> str:
-        return topic_of(record.headers) or self._final_topic(topic)
+    def _owner(self, topic: str, headers: Headers) -> str:
+        return (headers and topic_of(headers)) or self._final_topic(topic)
 
     def finish(self) -> None:
         """Raise Failed if any key or value could not be decoded."""
@@ -99,6 +115,7 @@ class Decoding:
             raise Failed(f"{self._failed} {what} could not be decoded")
 
 
-def _frame(record: Record, field: str) -> FramedField | None:
-    data = record.key if field == "key" else record.value
-    return None if data is None else frame_of(data, dict(record.headers).get(HEADERS[field]))
+def _frame(field: str, data: bytes | None, headers: Headers) -> FramedField | None:
+    if data is None:
+        return None
+    return frame_of(data, dict(headers).get(HEADERS[field]) if headers else None)
