@@ -41,7 +41,7 @@ def json_reader(root: Type, *, is_strict: bool = False) -> AvroReader:
 
     def create(one: Type) -> AvroReader:
         if one.kind == "record":
-            return readers.RecordReader()
+            return readers.AvroRecordReader()
         return converted_reader(one, is_strict, avro_data.json_converter(one))
 
     def reader_of(one: Type) -> AvroReader:
@@ -51,7 +51,7 @@ def json_reader(root: Type, *, is_strict: bool = False) -> AvroReader:
 
     named = _for_named(root, create)
     for one, reader in named.items():
-        if isinstance(reader, readers.RecordReader):
+        if isinstance(reader, readers.AvroRecordReader):
             for field in one.fields:
                 reader.add(field.name, reader_of(field.type))
     return reader_of(root)
@@ -93,7 +93,7 @@ class JsonWriters:
     def __init__(self, root: Type) -> None:
         self._named = _for_named(root, self._create)
         for one, writer in self._named.items():
-            if isinstance(writer, writers.RecordWriter):
+            if isinstance(writer, writers.AvroRecordWriter):
                 for field in one.fields:
                     default = DefaultWriter(field) if "default" in field.source else None
                     writer.add(field.name, self.of(field.type), default)
@@ -105,7 +105,7 @@ class JsonWriters:
     def _create(self, one: Type) -> AvroWriter:
         kind, expected = one.kind, avro_data.expected(one)
         if kind == "record":
-            return writers.RecordWriter(expected, one.short_name)
+            return writers.AvroRecordWriter(expected, one.short_name)
         if kind == "union":
             return self._union(one)
         if kind in ("array", "map"):

@@ -216,7 +216,7 @@ class MapReader(AvroReader):
         return items
 
 
-class RecordReader(AvroReader):
+class AvroRecordReader(AvroReader):
     """Gets its fields after it is created, because they may contain the record itself."""
 
     def __init__(self) -> None:

@@ -310,7 +310,7 @@ class MapWriter(AvroWriter):
         output.leave()
 
 
-class RecordWriter(AvroWriter):
+class AvroRecordWriter(AvroWriter):
     """Gets its fields after it is created, because they may contain the record itself."""
 
     def __init__(self, expected: str, short_name: str) -> None:

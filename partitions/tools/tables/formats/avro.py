@@ -16,7 +16,7 @@ from partitions.registry.formats import (
     avro_defaults,
     avro_types,
 )
-from partitions.registry.formats.avro_readers import AvroReader, ConvertingReader, RecordReader
+from partitions.registry.formats.avro_readers import AvroReader, AvroRecordReader, ConvertingReader
 from partitions.registry.formats.avro_types import Type
 from partitions.registry.formats.errors import OverLimit
 from partitions.registry.formats.limits import Budget
@@ -206,7 +206,7 @@ class _Readers:
         if _is_json(one, outer):
             return ConvertingReader(self._json_reader(one, is_strict=is_used), json_text)
         if one.kind == "record":
-            record = RecordReader()
+            record = AvroRecordReader()
             for each in one.fields:
                 is_skipped = not outer and each.name in self._skipped
                 record.add(each.name, self.of(each.type, (*outer, one), is_used and not is_skipped))
