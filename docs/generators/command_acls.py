@@ -233,7 +233,6 @@ On Apache Kafka, `txn list --hanging` and `txn abort TOPIC` also need DESCRIBE o
 
 With all ACLs of its row, a command causes no refusal in the audit log, unless it looks at a \
 topic or group that you may not describe.
-For example, librdkafka looks up the group `quorate-cli` even if it joins none.
 """
 
 
