@@ -22,7 +22,7 @@ from partitions.registry.formats.avro_readers import read_long
 from partitions.registry.formats.comparison import Break, Sides, compare
 from partitions.registry.formats.errors import InvalidData, InvalidSchema, OverLimit, brief
 from partitions.registry.formats.protobuf_data import ValueChecker
-from partitions.registry.formats.protobuf_text import HiddenNames, Printer, json_name
+from partitions.registry.formats.protobuf_text import HiddenNames, ProtobufPrinter, json_name
 from partitions.registry.formats.protoc import DESCRIPTOR
 from partitions.registry.formats.schema import DecodedValue, ParsedSchema, Warn
 
@@ -136,7 +136,7 @@ class _Loader:
                 raise DecodeError
             pool = self.pool(file)
             hidden = HiddenNames(file, self.files.values())
-            return Printer(file, pool, False, self._budget, hidden).text()
+            return ProtobufPrinter(file, pool, False, self._budget, hidden).text()
         except (DecodeError, ValueError, LookupError, TypeError):
             raise InvalidSchema(
                 "The schema is neither the text of a .proto file nor a descriptor in base64."
@@ -200,7 +200,7 @@ class ProtobufSchema(ParsedSchema):
         self._loader = _Loader(references, budget)
         self._file = self._loader.load(text)
         self._pool = self._loader.pool(self._file)
-        printer = partial(Printer, self._file, self._pool, budget=budget)
+        printer = partial(ProtobufPrinter, self._file, self._pool, budget=budget)
         hidden = HiddenNames(self._file, self._loader.files.values())
         try:
             self.canonical = printer(False, hidden=hidden).text()

@@ -112,7 +112,7 @@ class HiddenNames:
         return first in self._scopes or (not rest and first in self._members)
 
 
-class Printer:
+class ProtobufPrinter:
     def __init__(
         self,
         file: FileDescriptorProto,
