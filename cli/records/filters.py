@@ -16,6 +16,7 @@ from typing import Any, Final, Protocol
 
 from cli.records import readable
 from cli.records.conditions import Condition
+from cli.terminal import exact_json
 from partitions.records import Record
 from partitions.records.unpacking import Headers, PartitionRecords
 from partitions.tools.errors import PreconditionFailed
@@ -162,7 +163,7 @@ class RecordFilter:
         if len(data) > READ_BYTES_MAX:
             return
         if self._decode is not None and (decoded := self._decode(record, side)):
-            data = json.dumps(decoded[0], ensure_ascii=False).encode(errors="backslashreplace")
+            data = exact_json.dumps(decoded[0]).encode(errors="backslashreplace")
             yield data
         elif (number := readable.integer(data)) is not None:
             yield b"%d" % number

@@ -6,7 +6,6 @@ call.
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -14,6 +13,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from cli.records.encodings import ENCODERS, json_value
+from cli.terminal import exact_json
 from cli.terminal.output import for_terminal
 from metadata.input.text import LAYOUT, printable, printable_json
 from metadata.input.units import ESCAPE, unescape
@@ -44,7 +44,6 @@ _JSON_LINE = (
     b'{"topic": %b, "partition": %d, "offset": %%d, "timestamp_ms": %%d, "key": %%b, '
     b'"value": %%b, "headers": %%b%%b%%b}\n'
 )
-_dumps = json.JSONEncoder(ensure_ascii=False, check_circular=False).encode
 
 
 class Printer(NamedTuple):
@@ -183,4 +182,4 @@ def _json_headers(headers: Headers) -> bytes:
 
 def json_text(value: object) -> bytes:
     """Serialize JSON's types as the commands print them."""
-    return _dumps(value).encode(errors="backslashreplace")
+    return exact_json.dumps(value).encode(errors="backslashreplace")

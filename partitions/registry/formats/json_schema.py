@@ -98,7 +98,7 @@ class JsonSchema(ParsedSchema):
         return [title for one in (self.root, *branches) if (title := _title(one))]
 
     def _decode(self, payload: bytes) -> DecodedValue:
-        return DecodedValue(json_text.load_value(payload, json_text.finite), None)
+        return DecodedValue(json_text.load_value(payload, json_text.float_if_exact), None)
 
     def _encode(self, text: bytes, message: str | None, warn: Warn) -> bytes:
         value = json_text.load_value(text, json_text.finite)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import aclosing
 from functools import partial
@@ -24,6 +23,7 @@ from cli.servers.console.views import forms
 from cli.servers.console.views.topics import heading, leader_of, partitions_of
 from cli.servers.console.visit import Visit
 from cli.servers.web.logins import WebUser
+from cli.terminal import exact_json
 from partitions import wire
 from partitions.client import Client, ClientError, TopicPartition, records
 from partitions.client.offsets import EARLIEST, LATEST, MAX_TIMESTAMP, Offset, list_offsets
@@ -548,5 +548,5 @@ def _lines(topic: str, some: Iterable[FoundRecord], decoder: schemas.TopicDecode
         }
         for each in some
     )
-    lines = [json.dumps(each, ensure_ascii=False) + "\n" for each in documents]
+    lines = [exact_json.dumps(each) + "\n" for each in documents]
     return "".join(lines).encode(errors="backslashreplace")
