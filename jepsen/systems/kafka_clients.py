@@ -45,7 +45,7 @@ class _TransactionClients:
             ended = [each for each, client in self._by_id.items() if not client.is_running]
             for each in ended:
                 del self._by_id[each]
-            takes_over = ended and next(self._takes_over)
+            takes_over = bool(ended) and next(self._takes_over)
             id_ = ended[0] if takes_over else f"{name}-{secrets.token_hex(8)}"
             client = self._by_id[id_] = SubprocessClient(
                 "jepsen.clients.transactions:TransactionClient",
@@ -127,8 +127,8 @@ class KafkaClients:
             )
         consumer = next(self._fetch_limits)
         if kind == "txn":
-            settings = {"common": dict(self.client_settings), "consumer": consumer}
-            return self._transaction_clients.start(_bootstrap(brokers), self.name, settings)
+            more = {"common": dict(self.client_settings), "consumer": consumer}
+            return self._transaction_clients.start(_bootstrap(brokers), self.name, more)
         return kafka.KafkaClient(
             _bootstrap(brokers),
             name=self.name,
