@@ -122,8 +122,8 @@ TASKS = {
 }
 """The sections of `quorate --help`. Each command is in one."""
 COMPILED = {("broker", "start"), ("meta", "serve"), ("jepsen", "simulate")}
-"""Only these commands use the modules that mypyc has compiled to native code. Other commands would
-gain nothing, and take longer to start."""
+"""These commands use the modules that mypyc has compiled to native code. So do `consume`, and
+`produce` with a schema. Other commands would gain nothing, and take longer to start."""
 
 
 def version(ctx: click.Context, parameter: click.Parameter, wanted: bool) -> None:
@@ -154,8 +154,10 @@ def _runs_compiled(arguments: Sequence[str]) -> bool:
     A simulation with `--mutant` does not. That option plants a bug for testing by replacing methods
     at run time, which only plain Python allows.
     """
+    if arguments[0] == "produce":
+        return any(each.startswith(("--key-schema", "--value-schema")) for each in arguments)
     has_mutants = any(argument.startswith("--mutant") for argument in arguments)
-    return tuple(arguments[:2]) in COMPILED and not has_mutants
+    return arguments[0] == "consume" or (tuple(arguments[:2]) in COMPILED and not has_mutants)
 
 
 class LazyGroup(click.Group):

@@ -142,11 +142,28 @@ def test_damaged_frames_of_peers_are_taken_or_refused_alike():
 def test_malformed_records_give_the_same_results_errors_and_compacted_files():
     lines = same_in_both(f"from tests.installation.record_loops import main; main({SEEDS})")
     of_coordinators = ("offset record", "group record", "load")
-    for name in ("columns", "last values", "scan", "checks", *of_coordinators):
+    for name in ("columns", "last values", "unpacking", "scan", "checks", *of_coordinators):
         for outcome in ("returns", "raises"):
             assert sum(line.startswith(f"{name} {outcome}") for line in lines) > 300
     assert sum(line.startswith("compaction") for line in lines) >= 400
     assert sum(line.startswith("commit [0") for line in lines) > 50
+
+
+def test_avro_gives_the_same_bytes_values_and_errors():
+    lines = same_in_both(f"from tests.installation.avro_loops import main; main({SEEDS})")
+    for name in ("encoding", "decoding"):
+        for outcome in ("returns", "raises"):
+            assert sum(line.startswith(f"{name} {outcome}") for line in lines) > 300
+
+
+@pytest.mark.parametrize(
+    ("words", "is_compiled"),
+    [(["consume"], True), (["produce", "--value-schema=latest"], True), (["produce"], False)],
+)
+def test_commands_with_loops_over_records_run_compiled(words, is_compiled):
+    program = "from cli.main import main; main(); from raftlog.launcher import compiled\n"
+    output = python("1", "-c", program + "print(compiled.active())", *words, "--help")
+    assert output.splitlines()[-1] == str(is_compiled)
 
 
 def test_a_compactions_process_runs_compiled(tmp_path):

@@ -27,6 +27,7 @@ from partitions.records import (
 from partitions.records.batch import find_record
 from partitions.records.record import write_varint
 from partitions.records.scan import latest_timestamp, scan_records
+from partitions.records.unpacking import unpacked
 from partitions.storage.compaction.compact import compact
 from partitions.testing.logs import quiet_logs
 from tests.installation.offset_loops import show_commits, show_offsets
@@ -100,6 +101,11 @@ def values_of(batch, header):
     return values
 
 
+def unpacked_fields(batch, header):
+    steps = unpacked("t", 0, [(header, memoryview(batch), True)])
+    return [some.record(row) for some in steps for row in range(len(some))]
+
+
 def scanned(data, count):
     scan = scan_records(data, count, keys=True, values=True)
     return scan.latest, scan.misnumbered, sorted(scan.key_starts), sorted(scan.value_starts)
@@ -129,6 +135,7 @@ def show_batch(seed):
         show("latest timestamp", latest_timestamp, buffer(batch), header)
         show("search", find_record, buffer(batch), header, NOW_MS + 100, 0)
         show("records", lambda batch: list(iter_records(batch)), buffer(batch))
+    show("unpacking", unpacked_fields, batch, header)
     show("scan", scanned, data, header.records_count)
     for config in CONFIGS:
         show("checks", checked, batch, header, config)
