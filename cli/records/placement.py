@@ -15,17 +15,8 @@ from cli.records.parsing import RecordFields
 from cli.records.partitioners import DEFAULT, PARTITIONERS, PlacedKey, best_fit
 from metadata.cluster.acls import AclOperation
 from metadata.input.text import hint
-from partitions.client import (
-    NO_RETRY,
-    Client,
-    ClientError,
-    TopicPartition,
-    authorized,
-    offsets,
-    records,
-)
+from partitions.client import NO_RETRY, Client, ClientError, TopicPartition, authorized, offsets
 from partitions.errors import KafkaError
-from partitions.records import HEADER_BYTES, crc_matches, iter_records, parse_header
 from partitions.tools.admin import connecting
 from partitions.tools.admin.subjects import follow
 from partitions.tools.admin.topics import is_compacted
@@ -169,6 +160,8 @@ class KeySample:
         return {each: one.offset for each, one in found.items() if isinstance(one, offsets.Offset)}
 
     async def _read(self, client: Client, partition: TopicPartition, offset: int) -> None:
+        from partitions.client import records  # It slows the start, and few topics need a sample.
+
         fetched = await records.fetch(client, partition, offset)
         found = islice(_keys_in(memoryview(fetched.records or b"")), 2 * OFFSETS_PER_READ)
         keys = list(dict.fromkeys(found))
@@ -181,6 +174,8 @@ class KeySample:
 
 def _keys_in(batches: memoryview) -> Iterator[bytes]:
     """Yield some keys of each batch. Tombstones are left out: they may have missed their keys."""
+    from partitions.records import HEADER_BYTES, crc_matches, iter_records, parse_header
+
     with suppress(KafkaError):
         while len(batches) >= HEADER_BYTES:
             header = parse_header(batches)

@@ -31,38 +31,43 @@ Start reading at `definition`, then `table`. The other modules are:
 
 from __future__ import annotations
 
-from metadata.settings.addresses import Endpoint, VoterAddress
-from metadata.settings.definition import ConfigDef, ConfigType, ConfigValue, Scope
-from metadata.settings.effective import (
-    BrokerLayers,
-    ConfigEntry,
-    ConfigSource,
-    Synonym,
-    TopicConfig,
-    TopicEntries,
-    broker_entries,
-    broker_value,
-    cluster_entries,
-    group_entries,
-    group_value,
-    topic_config,
-    topic_entries,
-)
-from metadata.settings.loading import (
-    BrokerSettings,
-    InvalidSettings,
-    SettingOrigin,
-    load_settings,
-)
-from metadata.settings.table import (
-    BROKER_CONFIGS,
-    CONFIGS,
-    TOPIC_CONFIGS,
-    broker_definition,
-    every_broker_config,
-    every_topic_config,
-    topic_definition,
-)
+from typing import TYPE_CHECKING
+
+from raftlog.lazy_exports import from_modules
+
+if TYPE_CHECKING:
+    from metadata.settings.addresses import Endpoint, VoterAddress
+    from metadata.settings.definition import ConfigDef, ConfigType, ConfigValue, Scope
+    from metadata.settings.effective import (
+        BrokerLayers,
+        ConfigEntry,
+        ConfigSource,
+        Synonym,
+        TopicConfig,
+        TopicEntries,
+        broker_entries,
+        broker_value,
+        cluster_entries,
+        group_entries,
+        group_value,
+        topic_config,
+        topic_entries,
+    )
+    from metadata.settings.loading import (
+        BrokerSettings,
+        InvalidSettings,
+        SettingOrigin,
+        load_settings,
+    )
+    from metadata.settings.table import (
+        BROKER_CONFIGS,
+        CONFIGS,
+        TOPIC_CONFIGS,
+        broker_definition,
+        every_broker_config,
+        every_topic_config,
+        topic_definition,
+    )
 
 __all__ = [
     "BROKER_CONFIGS",
@@ -96,3 +101,8 @@ __all__ = [
     "topic_definition",
     "topic_entries",
 ]
+
+if not TYPE_CHECKING:
+    __getattr__ = from_modules(
+        __name__, "definition addresses table effective loading", frozenset(__all__)
+    )

@@ -142,6 +142,14 @@ def test_admin_commands_start_without_the_brokers_tables_and_codecs(subject: str
     assert subprocess.check_output([sys.executable, "-c", script], text=True).split() == []
 
 
+def test_produce_starts_without_the_brokers_settings_and_codecs() -> None:
+    script = (
+        "import sys, cli.commands.produce;"
+        "print(*sorted({'metadata.settings.table', 'partitions.records'} & set(sys.modules)))"
+    )
+    assert subprocess.check_output([sys.executable, "-c", script], text=True).split() == []
+
+
 def test_a_history_is_analyzed_without_the_faults_and_the_systems(tmp_path) -> None:
     (tmp_path / "history.json").write_text(
         '[{"type": "invoke", "f": "write", "process": 0, "value": 1},'
