@@ -18,6 +18,7 @@ _ORDERS: Final[dict[str, Callable[[Any, Any], bool]]] = {
     ">=": operator.ge,
 }
 _WORDS: Final = {True: "true", False: "false", None: "null"}
+_CONTAINERS: Final = (list, dict)
 _SIDES: Final = ("key", "value")
 
 
@@ -38,31 +39,39 @@ class Condition:
                 "value, such as customer.country=DE."
             )
         self.side = path.pop(0) if path[0] in _SIDES else "value"
-        self._path, self._operator, wanted = path, found[2], found[3].strip()
+        self._path, sign, wanted = path, found[2], found[3].strip()
         is_quoted = len(wanted) > 1 and wanted[0] == wanted[-1] and wanted[0] in "\"'"
         self._text = wanted[1:-1] if is_quoted else wanted
         self._number = _number(self._text)
         self._float = math.nan if self._number is None else float(self._number)
-        self._order = _ORDERS.get(self._operator)
+        self._order = _ORDERS.get(sign, operator.eq)
+        self._is_negated = sign == "!="
+        self._test = (
+            self._contains if sign == "~" else self._is_ordered if sign in _ORDERS else self._equals
+        )
         self.member = path[0] if path else ""
         """The member of the document in which the path begins, if it has one."""
 
     def holds(self, document: object) -> bool:
         """Evaluate the condition on parsed JSON. No condition holds for a missing field, not even
         `!=`."""
-        values = self._values(document)
-        if self._operator == "!=":
-            return bool(values) and not any(map(self._equals, values))
-        for value in values:  # noqa: SIM110 - a generator costs more than the test
-            if self._matches(value):
-                return True
-        return False
+        node, depth = document, 0
+        for name in self._path:
+            if not isinstance(node, dict) or name not in node:
+                break
+            node = node[name]
+            depth += 1
+        else:
+            if not isinstance(node, _CONTAINERS):  # Most paths lead to one value, past no list.
+                return self._test(node) != self._is_negated
+        values = self._values(node, depth)
+        return bool(values) and any(map(self._test, values)) != self._is_negated
 
-    def _values(self, document: object) -> list[object]:
-        """Return the scalar values at the condition's path. This avoids recursion, because
-        producers choose how deeply their documents nest."""
+    def _values(self, start: object, depth: int) -> list[object]:
+        """Return the scalar values at the rest of the path, after `depth` names. This avoids
+        recursion, because producers choose how deeply their documents nest."""
         found: list[object] = []
-        waiting = [(document, 0)]
+        waiting = [(start, depth)]
         while waiting:
             node, depth = waiting.pop()
             name = self._path[depth] if depth < len(self._path) else None
@@ -79,17 +88,19 @@ class Condition:
         return found
 
     def _equals(self, value: object) -> bool:
-        if isinstance(value, str | bool) or value is None:
+        if isinstance(value, (str, bool)) or value is None:
             return _text(value) == self._text
-        return self._number is not None and _number(str(value)) == self._number
+        return self._is_ordered(value)
 
-    def _matches(self, value: object) -> bool:
-        if self._operator == "~":
-            return self._text.lower() in _text(value).lower()
-        if (order := self._order) is None:
-            return self._equals(value)
+    def _contains(self, value: object) -> bool:
+        return self._text.lower() in _text(value).lower()
+
+    def _is_ordered(self, value: object) -> bool:
+        order = self._order
         if self._number is None:  # Texts are in order too, which suits dates.
             return isinstance(value, str) and order(value, self._text)
+        if type(value) is int:
+            return order(value, self._number)
         if type(value) is float and value != self._float and math.isfinite(value):
             return order(value, self._float)  # Rounding keeps the order of numbers that differ.
         number = _number(_text(value))  # Protobuf's JSON has large numbers as strings.

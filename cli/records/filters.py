@@ -36,7 +36,6 @@ _JSON_STARTS: Final = (b"{", b"[", b'"')
 _UNDECODED: Final = (b"\0", b"\xff")
 """Data with a schema id begins with a zero byte, and a binary integer with one of these."""
 _ESCAPED_ASCII: Final = tuple([b"\\u00%d" % digit for digit in range(3, 8)])
-_MISSING: Final = object()
 
 Test = Callable[[bytes], object]
 Decode = Callable[[Record, str], tuple[object] | None]
@@ -68,16 +67,33 @@ class _Side:
 
     def __init__(self, name: str, conditions: list[Condition]) -> None:
         self.name = name
-        self.conditions = conditions
-        self.members: Callable[[bytes], object] | None = None
-        """Parses only those members of a JSON object that the conditions name."""
+        self._conditions = conditions
+        self._members: Callable[[bytes], object] = _document
+        """Parses a JSON object, if possible only the members that the conditions name."""
         names = [each.member for each in conditions]
         if all(name and name.isprintable() for name in names):
             from msgspec.json import Decoder
 
             typed_dict: Any = typing.TypedDict
             shape = typed_dict("Members", dict.fromkeys(names, object), total=False)
-            self.members = Decoder(shape).decode
+            self._members = Decoder(shape).decode
+
+    def holds(self, data: bytes | None, decoded: tuple[object] | None = None) -> bool:
+        """Return whether a key or value meets all conditions. It may have been `decoded`."""
+        document: object = None
+        if decoded:
+            document = decoded[0]
+        elif data is not None:
+            if len(data) > READ_BYTES_MAX:
+                return False
+            try:
+                document = self._members(data)
+            except (ValueError, RecursionError):
+                document = _document(data)  # It is no object, or has what only Python allows: NaN.
+        for condition in self._conditions:  # noqa: SIM110 - a generator costs more than the test
+            if not condition.holds(document):
+                return False
+        return True
 
 
 class RecordFilter:
@@ -114,7 +130,8 @@ class RecordFilter:
             for name in ("key", "value")
             if (own := [each for each in conditions if each.side == name])
         ]
-        self.is_empty = not any(texts) and not fields
+        self._has_texts = any(texts)
+        self.is_empty = not self._has_texts and not fields
 
     def candidates(self, records: PartitionRecords) -> Sequence[int]:
         """Return the indexes of the records that have the longest word of the search texts, or that
@@ -129,7 +146,12 @@ class RecordFilter:
     def select(self, records: PartitionRecords) -> PartitionRecords:
         """Return the records that match."""
         rows = self.candidates(records)
-        return records.select([row for row in rows if self.wants(records.record(row))])
+        if self._has_texts or self._decode is not None:
+            return records.select([row for row in rows if self.wants(records.record(row))])
+        for side in self._sides:  # Building a Record would cost as much as these tests.
+            column = records.keys if side.name == "key" else records.values
+            rows = [row for row in rows if side.holds(column[row])]
+        return records.select(list(rows))
 
     def wants(self, record: Record) -> bool:
         """Return whether the record contains all the texts, and meets all the conditions."""
@@ -146,12 +168,11 @@ class RecordFilter:
         ):
             return False
         for side in self._sides:
-            document = self._document(record, side)
-            if document is _MISSING:
+            data, decoded = record.key if side.name == "key" else record.value, None
+            if self._decode is not None and data is not None and len(data) <= READ_BYTES_MAX:
+                decoded = self._decode(record, side.name)
+            if not side.holds(data, decoded):
                 return False
-            for condition in side.conditions:
-                if not condition.holds(document):
-                    return False
         return True
 
     def _has(self, test: Test, record: Record, side: str) -> bool:
@@ -172,25 +193,15 @@ class RecordFilter:
             for form in (readable.without_needless_escapes, readable.unescaped):
                 yield form(text).encode(errors="replace")
 
-    def _document(self, record: Record, side: _Side) -> object:
-        data = record.key if side.name == "key" else record.value
-        if data is None:
-            return None
-        if len(data) > READ_BYTES_MAX:
-            return _MISSING
-        if self._decode is not None and (decoded := self._decode(record, side.name)):
-            return decoded[0]
-        if side.members is not None and data.startswith(b"{"):
-            try:
-                return side.members(data)
-            except (ValueError, RecursionError):
-                pass  # It is text, or has what only Python's JSON allows, such as NaN.
-        if (number := readable.integer(data)) is not None:
-            return number
-        text = data.decode(errors="replace")
-        with suppress(ValueError, RecursionError):
-            return json.loads(text)
-        return text
+
+def _document(data: bytes) -> object:
+    """Read a key or value without a schema: as a binary integer, as JSON, or else as text."""
+    if (number := readable.integer(data)) is not None:
+        return number
+    text = data.decode(errors="replace")
+    with suppress(ValueError, RecursionError):
+        return json.loads(text)
+    return text
 
 
 def _rows_with(word: bytes, column: list[bytes | None]) -> set[int]:

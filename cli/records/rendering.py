@@ -119,7 +119,8 @@ def _texts(
 
 
 def _with_decoded(texts: list[bytes], decoded: list[Decoded]) -> list[bytes]:
-    return [json_text(x[0]) if x else text for text, x in zip(texts, decoded, strict=True)]
+    made = iter(_json_of_each([each[0] for each in decoded if each]))
+    return [next(made) if each else text for text, each in zip(texts, decoded, strict=True)]
 
 
 def _escaped(column: _Column, keep: str, records: PartitionRecords) -> list[bytes]:
@@ -155,7 +156,8 @@ def json_lines(
                 decoded = decode(records, field)
                 texts[field] = _with_decoded(texts[field], decoded)
                 name = b', "%b_schema": ' % field.encode()
-                schemas[field] = [name + json_text(x[1]) if x else b"" for x in decoded]
+                made = iter(_json_of_each([each[1] for each in decoded if each]))
+                schemas[field] = [name + next(made) if each else b"" for each in decoded]
         headers = [_json_headers(each) if each else b"[]" for each in records.headers]
         line = _JSON_LINE % (json_text(records.topic).replace(b"%", b"%%"), records.partition)
         columns: list[Sequence[Any]] = [records.offsets, records.timestamps, *texts.values()]
@@ -173,11 +175,15 @@ def _json_texts(column: Sequence[bytes | None], encoding: str) -> list[bytes]:
     if encoding == "text":
         with suppress(UnicodeDecodeError):  # Each value then needs a closer look.
             return [b"null" if each is None else encode(each.decode()) for each in column]
-    return [json_text(json_value(each, encoding)) for each in column]
+    return _json_of_each([json_value(each, encoding) for each in column])
 
 
 def _json_headers(headers: Headers) -> bytes:
     return json_text([[json_value(name), json_value(data)] for name, data in headers])
+
+
+def _json_of_each(values: list[object]) -> list[bytes]:
+    return [text.encode("utf-8", "backslashreplace") for text in exact_json.dumps_each(values)]
 
 
 def json_text(value: object) -> bytes:

@@ -5,12 +5,14 @@ from __future__ import annotations
 import json
 import os
 import re
+from collections.abc import Sequence
 from decimal import Decimal
 from typing import Final
 
 _MARK: Final = os.urandom(16).hex()
 """Python's encoder can only write a Decimal as a string. This marks such a string, and no data can
 have it by chance or by design."""
+_BETWEEN: Final = os.urandom(16).hex()
 _MARKED: Final = re.compile(f'"{_MARK}([^"]*)"')
 
 
@@ -30,3 +32,11 @@ def dumps(document: object, *, ensure_ascii: bool = False) -> str:
     """Serialize on one line, with the spaces of `json.dumps`."""
     text = _ENCODERS[ensure_ascii].encode(document)
     return _MARKED.sub(r"\1", text) if _MARK in text else text
+
+
+def dumps_each(documents: Sequence[object]) -> list[str]:
+    """Return `dumps` of each document. Starting the encoder costs more than a small document, so
+    this serializes one list, and cuts it."""
+    items: list[object] = [_BETWEEN] * (2 * len(documents) - 1)
+    items[::2] = documents
+    return dumps(items)[1:-1].split(f', "{_BETWEEN}", ') if documents else []

@@ -63,8 +63,11 @@ def test_conditions(record: Record) -> None:
     true += ["name~müll", "status!=OPEN", "day>=2026-02", "key=100599", "key>5"]
     false = ["status=paid", "total>11", "status>5", "items.1.sku=a", "items.sku!=a", "paid=1"]
     false += ["missing!=1", "items=a", "total.a=1", "key.id=1"]
+    true += ["items.sku!=c", "key!=1", "key<100599.5"]
+    false += ["total!=10.5", "items!=a", "items.missing!=a", "key=x"]
     for text in (*true, *false):
         assert finds(RecordFilter(fields=[text], decode=decode), record) == (text in true), text
+        assert finds(RecordFilter(fields=[text]), PLAIN) == (text in true), text
     assert not finds(RecordFilter(fields=["total>9", "paid=false"], decode=decode), record)
 
 
