@@ -40,6 +40,7 @@ async def contend(
 ) -> AsyncIterator[tuple[Lease, bytes, int]]:
     """Keep a key in the queue of a lock during the block. Yield the share of the lease, the key,
     and the revision of its creation."""
+    await trio.lowlevel.checkpoint()  # A loop that retries after LeaseLost must be cancellable.
     lease.check()
     with trio.CancelScope() as scope:
         contender = _Contender(store, lease, name, scope)

@@ -107,6 +107,9 @@ class TxnResult(NamedTuple):
     a delete, and None for a put."""
     revision: int
 
+    def __bool__(self) -> NoReturn:
+        raise TypeError("a transaction's result is neither true nor false: check its `succeeded`")
+
 
 class LeaseStatus(NamedTuple):
     """A lease, as the store's leader sees it."""

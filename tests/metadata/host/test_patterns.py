@@ -50,6 +50,13 @@ def test_a_condition_has_no_truth_value(mistake):
         mistake(metadata.created("a") == 1, metadata.value("b") != "", metadata.version("c"))
 
 
+@on_a_follower
+async def test_the_result_of_a_transaction_has_no_truth_value(store, nursery, members):
+    refused = await store.txn([metadata.version("a") == 1], [metadata.put("a", "")])
+    with pytest.raises(TypeError, match="succeeded"):
+        bool(refused)
+
+
 # --- shared leases
 
 
@@ -220,6 +227,18 @@ async def test_a_key_that_may_not_be_deleted_ends_the_lease(store, nursery, memb
         async with store.lease(600) as lease, store.lock("cron", lease=lease):
             pass
     assert not await store.count()
+
+
+@on_a_follower
+async def test_the_loss_of_a_lease_cancels_a_loop_that_contends_again(store, nursery, members):
+    with pytest.raises(LeaseLost, match="revoked"):
+        async with store.lease(60) as lease:
+            await store.revoke(lease)
+            for _ in range(3):
+                with suppress(LeaseLost):
+                    async with store.elect("boss", lease=lease):
+                        pass
+            pytest.fail("the loop never yields, and so stops the event loop")
 
 
 @on_a_follower
