@@ -8,12 +8,15 @@ release sets other values, the acknowledged state would change. So they are reco
 - The log has the values before the first call, for members that join later.
 
 A member whose program has changed a value that the log lacks takes a snapshot for those members.
+
+A snapshot may lack an attribute because a method has deleted it, or because a later release has
+added it. The file tells the two apart.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from crc32c import crc32c
 
@@ -37,6 +40,15 @@ InitialValues = dict[str, dict[str, bytes]]
 """By object and attribute, each encoded."""
 
 
+class Recorded(NamedTuple):
+    """The initial values in a member's directory."""
+
+    first: InitialValues
+    """Those of each object's first start."""
+    added: InitialValues
+    """Those of attributes that later releases have added to the objects."""
+
+
 def encoded(states: Mapping[str, Mapping[str, Any]]) -> InitialValues:
     """Encode the attributes of each object."""
     return {
@@ -45,7 +57,7 @@ def encoded(states: Mapping[str, Mapping[str, Any]]) -> InitialValues:
     }
 
 
-def recorded_in(directory: str, own: InitialValues, *, sync: bool) -> InitialValues:
+def recorded_in(directory: str, own: InitialValues, *, sync: bool) -> Recorded:
     """Add the attributes that a member's directory does not have yet, and return all that it has.
 
     Raises Misconfigured if the directory is in use, OSError and CorruptLog.
@@ -53,18 +65,21 @@ def recorded_in(directory: str, own: InitialValues, *, sync: bool) -> InitialVal
     fs = OsFileSystem(directory, sync=sync)
     with keep_from_children(DirectoryLock(fs.root)):
         # A directory that belongs to no member yet has acknowledged nothing.
-        known = _read(fs) if fs.exists(PROPERTIES) and fs.exists(FILE_NAME) else {}
-        merged = known | {name: state | known.get(name, {}) for name, state in own.items()}
+        known = _read(fs) if fs.exists(PROPERTIES) and fs.exists(FILE_NAME) else Recorded({}, {})
+        merged = Recorded(own | known.first, dict(known.added))
+        for name, state in own.items():
+            added = {each: state[each] for each in state if each not in merged.first[name]}
+            merged.added[name] = added | known.added.get(name, {})
         if merged != known:
-            replace_file(fs, FILE_NAME, state_file.encode(0, merged))
+            replace_file(fs, FILE_NAME, state_file.encode(0, merged._asdict()))
     return merged
 
 
-def _read(fs: OsFileSystem) -> InitialValues:
+def _read(fs: OsFileSystem) -> Recorded:
     path = fs.root / FILE_NAME
     try:
-        return state_file.decode(path.read_bytes())[1]
-    except ValueError as error:
+        return Recorded(**state_file.decode(path.read_bytes())[1])
+    except (TypeError, ValueError) as error:
         raise CorruptLog(
             f"{path} is damaged. Copy it from another member, or delete it and start the release "
             "of your program that has the first initial values"

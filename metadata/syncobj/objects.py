@@ -22,7 +22,7 @@ from pysyncobj.syncobj import SyncObjException
 from metadata.store.errors import InvalidRequest
 from metadata.store.operations import REQUEST_BYTES_MAX
 from metadata.syncobj import initial_values, state_file, states, values
-from metadata.syncobj.initial_values import InitialValues
+from metadata.syncobj.initial_values import InitialValues, Recorded
 from raftlog.cbor_schema import Bytes, Int, Map, SchemaError, tuple_of
 from raftlog.errors import CannotSave, CorruptLog
 from raftlog.interruptions import hidden_signal_exception, raise_if_from_signal
@@ -114,6 +114,8 @@ class ObjectTable:
         self.not_in_log: set[tuple[str, str]] = set()
         """The objects and attributes whose initial values only this member's directory has. A new
         member with this program would apply the log to other values."""
+        self._added: InitialValues = {}
+        """The attributes that an older state lacks without having deleted them."""
         self._records: initial_values.PartialRecords | None = initial_values.PartialRecords()
         """None once the state no longer depends on the initial values in the log."""
         self.applied = 0
@@ -195,8 +197,13 @@ class ObjectTable:
             {name: target._serialize() for name, target in self._objects.items()}
         )
 
-    def begin_from(self, recorded: InitialValues) -> None:
-        """Replace initial values by those that were recorded, before the first call."""
+    def begin_from(self, recorded: Recorded) -> None:
+        """Replace initial values by those in the member's directory, before the first call."""
+        self._added = recorded.added
+        self._replace_initial_values(recorded.first)
+        self._replace_initial_values(recorded.added)
+
+    def _replace_initial_values(self, recorded: InitialValues) -> None:
         for name, own in self.initial.items():
             for attribute, value in recorded.get(name, {}).items():
                 if own.get(attribute, value) != value:
@@ -220,7 +227,7 @@ class ObjectTable:
             return
         if recorded is not None:
             self._records = None
-            self.begin_from(recorded)
+            self._replace_initial_values(recorded)
             self.not_in_log -= {(name, each) for name, own in recorded.items() for each in own}
 
     # --- for `StoreMachine`
@@ -350,7 +357,11 @@ class ObjectTable:
                 raise CorruptLog(f"this program has no {name}: start it with the same objects")
             target = self._objects[name]
             for gone in target._serialize().keys() - state.keys():
-                delattr(target, gone)
+                if gone in self._added.get(name, ()) and gone in self.initial[name]:
+                    target._deserialize({gone: values.decode_own(self.initial[name][gone])})
+                    self.not_in_log.add((name, gone))
+                else:
+                    delattr(target, gone)
             target._deserialize(state)
 
     def _set_version(self, version: int) -> None:

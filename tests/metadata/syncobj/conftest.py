@@ -13,7 +13,6 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
-import metadata.blocking
 from metadata.syncobj import SyncObj, SyncObjConf, SyncObjConsumer, replicated
 from raftlog import free_ports
 from tests.live.waiting import wait_for
@@ -69,9 +68,6 @@ def directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture
 def start(tmp_path: Path) -> Iterator[Start]:
     starter = Start(tmp_path / "member")
-    # A member reads its whole log again when it is opened for the second time, whatever snapshot
-    # there is: what follows is not the second time.
-    metadata.blocking.open(tmp_path / "member", starter.address).close()
     yield starter
     starter.end()
 
@@ -121,3 +117,12 @@ def take_snapshot(program: SyncObj, nothing: Nothing) -> None:
     replica._snapshots._max_entries = 1
     while replica.log.snapshot().position.index < applied:
         nothing.happens(sync=True)
+
+    def checkpoint() -> None:  # Without one, a start rebuilds the whole log.
+        program.removeOnTickCallback(checkpoint)
+        replica._engine.checkpoints.step([replica._group], staged.set)
+
+    staged = threading.Event()
+    program.addOnTickCallback(checkpoint)
+    assert staged.wait(PATIENCE_S)
+    nothing.happens(sync=True)  # This makes the checkpoint durable.

@@ -9,7 +9,7 @@ import pytest
 from metadata.syncobj import SyncObj, SyncObjException, initial_values, replicated_sync, state_file
 from metadata.syncobj.objects import REPLACE, ObjectTable, encode_arguments
 from tests.live.waiting import wait_for
-from tests.metadata.syncobj.conftest import PATIENCE_S
+from tests.metadata.syncobj.conftest import PATIENCE_S, Nothing, take_snapshot
 
 
 class Account(SyncObj):
@@ -21,6 +21,10 @@ class Account(SyncObj):
     def spend(self, name, amount):
         vars(self)[name] -= amount
         return vars(self)[name]
+
+    @replicated_sync
+    def drop(self, name):
+        delattr(self, name)
 
 
 def release(**initial):
@@ -37,6 +41,18 @@ def test_the_directory_keeps_those_of_each_release(start):
     assert start(kind=release(credit=500, bonus=10)).spend("bonus", 3) == 7
     program = start(kind=release(credit=900, bonus=50))
     assert (program.credit, program.bonus) == (70, 7)
+
+
+@pytest.mark.parametrize("saved", [False, True], ids=["log", "snapshot"])
+def test_members_with_and_without_a_snapshot_have_the_same_attributes(start, saved):
+    program = start(nothing := Nothing(), kind=release(credit=100, debt=5))
+    program.drop("debt")
+    if saved:
+        take_snapshot(program, nothing)
+    for bonus, left in [(10, 7), (50, 4)]:
+        program = start(Nothing(), kind=release(credit=100, debt=5, bonus=bonus))
+        assert program.spend("bonus", 3) == left
+        assert not hasattr(program, "debt")
 
 
 def test_the_log_has_them_for_a_member_that_joins_later(start, file, monkeypatch):
@@ -71,7 +87,7 @@ def test_a_damaged_file_is_named(start, file):
 
 def test_a_directory_that_has_never_been_a_member_takes_new_ones(tmp_path):
     for own in ({"self": {"credit": b"1"}}, {"self": {"credit": b"5"}}):
-        assert initial_values.recorded_in(str(tmp_path), own, sync=False) == own
+        assert initial_values.recorded_in(str(tmp_path), own, sync=False).first == own
 
 
 class Plain:
@@ -116,7 +132,7 @@ def test_a_record_does_not_replace_a_state_that_was_loaded(how):
     [
         (
             "metadata.syncobj.host.recorded_in",
-            lambda directory, own, sync: own,
+            lambda directory, own, sync: initial_values.Recorded(own, {}),
             lambda start, *_: test_the_directory_keeps_those_of_each_release(start),
         ),
         (
