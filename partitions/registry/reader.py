@@ -22,12 +22,7 @@ from partitions.client import (
     results,
 )
 from partitions.errors import ErrorCode
-from partitions.records import (
-    BatchHeader,
-    ControlType,
-    parse_end_txn_marker,
-    split_batches,
-)
+from partitions.records import BatchHeader
 from partitions.registry.codes import Code, RegistryRefusal
 from partitions.registry.state import REASONS_KEPT, RegistryState
 
@@ -252,24 +247,10 @@ class RegistryReader:
         )
 
     def _apply(self, part: wire.fetch.PartitionData) -> None:
-        # As in a read_committed consumer: a producer's batches are skipped from the first offset of
-        # its aborted transaction until its abort marker.
-        aborted = sorted(
-            ((each.first_offset, each.producer_id) for each in part.aborted_transactions or ()),
-            reverse=True,
-        )
-        aborting: set[int] = set()
         start = self.position
-        for header, batch in split_batches(part.records or b""):
-            while aborted and aborted[-1][0] <= header.last_offset:
-                aborting.add(aborted.pop()[1])
-            is_aborted = header.producer_id in aborting and header.transactional
-            if not header.control:
-                if not is_aborted:
-                    self._apply_batch(header, batch)
-            elif is_aborted and (marker := parse_end_txn_marker(batch)):
-                if marker.type is ControlType.ABORT:
-                    aborting.remove(header.producer_id)
+        for header, batch, is_visible in records.batches_in(part):
+            if is_visible:
+                self._apply_batch(header, batch)
             self.position = max(self.position, header.next_offset)
         if self.position == start:
             raise ClientError.of(ErrorCode.OFFSET_NOT_AVAILABLE, "the leader has sent no records")
