@@ -95,8 +95,6 @@ class SelectionReader:
         if not wanted.counts_from_end:
             # Read first and wait later, because --count or a closed pipe may end the read early.
             yield from self._read(plan.ranges, needed, idle_s)
-            if self._reader.is_idle:
-                return
             further, held_back = self._released(plan)
             yield from self._read(further, needed, idle_s, has_begun=True)
             if held_back:

@@ -92,6 +92,13 @@ def test_no_timeout_ends_while_records_arrive(kafka, consume, limit):
     assert consume("-e", limit).out == "0 1 "
 
 
+@pytest.mark.parametrize(("words", "code"), [([], ExitCode.OK), (["-e"], ExitCode.DIFFERS)])
+def test_going_idle_before_the_end_is_no_success(kafka, consume, words, code):
+    before_fetch(kafka, 1, records=lambda offset: b"")
+    result = consume("--timeout-ms=500", *words)
+    assert (result.code, result.out) == (code, "0 1 ")
+
+
 def test_an_old_format_names_the_way_out(kafka, consume):
     old = bytearray(kafka.records(9))
     old[MAGIC_AT] = 1

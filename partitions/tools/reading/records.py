@@ -34,7 +34,7 @@ from partitions.tools.admin.connecting import (
     long_running,
     told,
 )
-from partitions.tools.errors import Failed, TimedOut
+from partitions.tools.errors import Differs, Failed, TimedOut
 from partitions.tools.notices import SILENT_S, note
 from partitions.tools.reading.settings import BATCH_BYTES_SETTING, ReadSettings
 from partitions.tools.target import Target
@@ -73,8 +73,6 @@ class RecordReader:
         self.on_step: Callable[[], object] = lambda: None
         """This is called several times a second while a read waits, and may raise to stop it."""
         self.on_cluster_lost: Callable[[], object] = lambda: None
-        self.is_idle = False
-        """Whether a read has ended because of its `idle_s`."""
 
     def read(
         self,
@@ -85,7 +83,7 @@ class RecordReader:
     ) -> Iterator[PartitionRecords | LostOffsets]:
         """Yield the records in `ranges` and `times`, and the offsets that the logs lack.
 
-        A read stops early if no position has moved for `idle_s`. One with an end fails after the
+        A read stops if no position has moved for `idle_s`. One with an end fails then, or after the
         client's timeout. Neither counts the caller's own time, or ends while records are arriving.
         """
         if times.is_bounded:
@@ -131,14 +129,12 @@ class RecordReader:
             if is_lost:
                 self.on_cluster_lost()
             if idle_s is not None and silent_s > idle_s and has_outcome:
-                self.is_idle = True
+                if ends:
+                    raise Differs(_stalled(reader, idle_s), "allow more time with --timeout-ms")
                 return
             if ends and silent_s > self.client.timeout_s:
-                raise TimedOut(
-                    f"nothing received for {self.client.timeout_s:g} s, though the end is not "
-                    f"reached in {_behind(reader)}",
-                    "see `quorate cluster status`",
-                )
+                stalled = _stalled(reader, self.client.timeout_s)
+                raise TimedOut(stalled, "see `quorate cluster status`")
             is_stuck = ends or (bool(reader.errors) and silent_s > self.client.timeout_s)
             if is_stuck and silent_s > SILENT_S and not (has_told or is_lost):
                 has_told = True
@@ -166,6 +162,10 @@ def note_later_start(partitions: Iterable[TopicPartition]) -> None:
 
 def _reading(partition: TopicPartition) -> str:
     return f"reading {partition.topic} partition {partition.partition}"
+
+
+def _stalled(reader: RangeReader, seconds: float) -> str:
+    return f"nothing received for {seconds:g} s, though the end is not reached in {_behind(reader)}"
 
 
 def _behind(reader: RangeReader) -> str:
