@@ -20,7 +20,7 @@ class ScriptedKafka(Sockets):
         self.first, self.end, self.clock_s = 0, end, 0.0
         self.epoch, self.first_epochs_end, self.topic_id = 1, end, b"1" * 16
         self.errors, self.fetched = [], []
-        self.is_receiving = False
+        self.is_receiving, self.is_down, self.waits_ms = False, False, []
 
     def client(self):
         return Client(self, [LEADER], timeout_s=5)
@@ -40,6 +40,7 @@ class ScriptedKafka(Sockets):
 
     def fetch(self, address, request):
         self.fetched.append(address)
+        self.waits_ms.append(request.max_wait)
         asked, part = request.topics[0].partitions[0], wire.fetch.PartitionData()
         if self.errors:
             part.error_code = self.errors.pop()
@@ -94,4 +95,6 @@ class ScriptedConnection:
     def close(self): ...
 
     async def request(self, request, version, timeout_s, alone=False):
+        if self._kafka.is_down:
+            raise ConnectionResetError
         return getattr(self._kafka, request.API_KEY.name.lower())(self._address, request)

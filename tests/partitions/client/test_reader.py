@@ -73,6 +73,17 @@ def test_a_rack_reads_from_a_follower_until_that_fails(kafka):
     assert kafka.fetched == [LEADER, FOLLOWER, FOLLOWER, LEADER, FOLLOWER]
 
 
+def test_a_long_poll_goes_on_where_it_was_when_the_cluster_is_back(kafka):
+    reader = reader_of(kafka, range(8, ENDLESS), wait_ms=500)
+    assert step(kafka, reader) == range(8, 10)
+    kafka.is_down, kafka.end = True, 11
+    assert step(kafka, reader) is None
+    assert reader.errors[AT].causes
+    kafka.is_down = False
+    assert step(kafka, reader) == range(10, 11)
+    assert not reader.errors and set(kafka.waits_ms) == {500}
+
+
 def test_a_missing_topic_is_waited_for_only_until_the_timeout(kafka):
     reader, kafka.errors = reader_of(kafka), [ErrorCode.UNKNOWN_TOPIC_ID]
     assert step(kafka, reader) == range(2)

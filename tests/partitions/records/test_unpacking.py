@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from partitions.errors import KafkaError
+from partitions.errors import ErrorCode, KafkaError
 from partitions.records import (
     Codec,
     Record,
@@ -16,7 +16,7 @@ from partitions.records import (
     set_append_time,
     with_visibility,
 )
-from partitions.records.unpacking import STEP_RECORDS, NeededFields, unpacked
+from partitions.records.unpacking import STEP_BYTES, STEP_RECORDS, NeededFields, unpacked
 
 
 def steps_of(data, *arguments, **more):
@@ -58,6 +58,18 @@ def test_a_large_batch_comes_in_steps():
     steps = list(steps_of(build_batch([Record()] * count, base_timestamp=1, codec=Codec.ZSTD)))
     assert [offset for step in steps for offset in step.offsets] == list(range(count))
     assert max(map(len, steps)) == STEP_RECORDS
+
+
+def test_batches_are_decompressed_one_at_a_time_and_up_to_a_limit():
+    small, large = (
+        build_batch([Record(value=bytes(size))], base_timestamp=1, codec=Codec.ZSTD)
+        for size in (STEP_BYTES, 3 * STEP_BYTES)
+    )
+    steps = steps_of(small + small + large, max_bytes=2 * STEP_BYTES)
+    assert [len(next(steps)), len(next(steps))] == [1, 1]
+    with pytest.raises(KafkaError) as refused:
+        next(steps)
+    assert refused.value.code is ErrorCode.MESSAGE_TOO_LARGE
 
 
 def test_the_records_before_a_damaged_batch_come_first():

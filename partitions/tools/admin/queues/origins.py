@@ -8,12 +8,13 @@ topic X, by naming X as the queue.
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from partitions.client import Client, ClientError, TopicPartition
 from partitions.client.records import batches_in, fetch
 from partitions.errors import ErrorCode, KafkaError
-from partitions.records import Record, iter_records
+from partitions.records import Record
+from partitions.records.unpacking import unpacked
 from partitions.tools.admin.connecting import told
 from partitions.tools.admin.queues import dead_letters
 from partitions.tools.admin.queues.lookup import (
@@ -23,6 +24,9 @@ from partitions.tools.admin.queues.lookup import (
     hides_settings,
     topics_read_by,
 )
+
+PAGE_BYTES: Final = 4 * 1024 * 1024
+"""A page ends with the batch with which its decompressed records exceed this size."""
 
 
 class Stays(Exception):
@@ -60,12 +64,17 @@ async def read_page(
     with `committed` so are aborted records."""
     part = await fetch(client, topic_partition, first, committed=committed)
     found: dict[int, Record | None] = {}
-    end = first
+    end, size = first, 0
     for header, batch, is_shown in batches_in(part):
+        if size > PAGE_BYTES:
+            break
         end = header.next_offset
+        if not is_shown:
+            continue
         try:
-            if is_shown:
-                found |= {x.offset: x for x in iter_records(batch, errors="surrogateescape")}
+            for step in unpacked(*topic_partition, [(header, batch, True)]):
+                found |= {at: step.record(row) for row, at in enumerate(step.offsets)}
+                size += step.size
         except KafkaError:
             found |= dict.fromkeys(range(header.base_offset, end)[: len(batch)])
     return Page({at: each for at, each in found.items() if at >= first}, range(first, end))

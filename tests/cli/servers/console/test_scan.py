@@ -15,6 +15,7 @@ from cli.servers.console.records.cursors import Cursor
 from cli.servers.console.records.scan import RecordScan, ScanSpan
 from partitions import wire
 from partitions.client import ClientError
+from partitions.client.ranges import TimeRange
 from partitions.errors import ErrorCode
 from partitions.records import (
     Codec,
@@ -120,6 +121,13 @@ async def test_no_timestamps_or_hurry_lose_or_repeat_a_record(small_fetches, bac
     for number in logs.batches:
         found = [each.offset for page in pages for each in page if each.partition == number]
         assert found == sorted((x.offset for n, x in written if n == number), reverse=backward)
+
+
+async def test_each_record_must_be_within_both_times():
+    logs = Logs()
+    logs.add(0, [Record(offset, time) for offset, time in enumerate([20, 5, 40, 39, 19])])
+    found = await logs.scan(SearchCriteria(RecordFilter(), times=TimeRange(20, 40))).step(9, 9, {})
+    assert [each.timestamp_ms for each in found] == [20, 39]
 
 
 async def test_a_huge_gap_takes_few_fetches(small_fetches):
