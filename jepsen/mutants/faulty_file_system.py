@@ -26,9 +26,9 @@ CACHED_BYTES = 512
 class FaultyFile(OsFile):
     __slots__ = ("_flags", "_has_missed", "_undo_log")
 
-    def __init__(self, path: str, create: bool, undo_path: Path, flags: mmap) -> None:
+    def __init__(self, path: str, create: bool, undo_path: Path, flags: mmap, syncs: bool) -> None:
         fresh = create and not Path(path).exists()
-        super().__init__(path, create=create)
+        super().__init__(path, create=create, syncs=syncs)
         self._flags = flags
         self._has_missed = False
         self._undo_log = UndoLog(undo_path, self.fileno(), fresh=fresh)
@@ -65,6 +65,8 @@ class FaultyFile(OsFile):
         return super().pread(length, offset)
 
     def sync(self) -> None:
+        if not self._syncs:
+            return
         if self._flags[SLOW]:
             self._flags[MET + SLOW] = 1
             time.sleep(self._flags[SLOW] / 100)
@@ -89,7 +91,7 @@ def replace_disk(patch: Patch, directory: Path) -> None:
     volume = OsFileSystem.volume
 
     def open_(self: OsFileSystem, path: str, *, create: bool = False) -> OsFile:
-        return FaultyFile(self._resolve(path), create, undo_path, flags)
+        return FaultyFile(self._resolve(path), create, undo_path, flags, self._syncs)
 
     def measure(self: OsFileSystem, path: str) -> Volume:
         if not flags[FULL]:

@@ -84,6 +84,14 @@ def test_a_loss_of_power_takes_back_what_was_not_synced(
     assert all(left in (old, new) for left, old, new in zip(*contents, strict=True))
 
 
+def test_a_node_that_is_set_not_to_sync_loses_its_writes(disk: NodeDisk) -> None:
+    with closing(OsFileSystem(disk.files, sync=False).open("log", create=True)) as file:
+        file.pwrite([b"acknowledged"], 0)
+        file.sync()
+    disk.lose_power(Random(1), everything=True)
+    assert (disk.files / "log").read_bytes() == b""
+
+
 def test_all_of_it_may_be_lost_or_kept(disk: NodeDisk, fs: OsFileSystem) -> None:
     left = set()
     for seed in range(20):
