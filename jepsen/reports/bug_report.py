@@ -172,7 +172,8 @@ def _operations(results: Mapping[str, Any], history: Iterable[Op]) -> Iterator[s
     named = _with_other_ends(history, positions)
     yield f"{_OUTCOMES}\n`>` marks the operations that the anomalies in {README} name.\n"
     for key, excerpt, _ in lines_of_keys(history, found, lines):
-        yield from _section(f"Key {key}", _rows(excerpt, named, nodes))
+        title = f"Key {key}, from {moments.seconds(excerpt[0].op.time)} s"
+        yield from _section(title, _rows(excerpt, named, nodes))
     around = named or {sum(1 for _ in history)}
     numbered = starmap(HistoryLine, enumerate(history))
     for excerpt in filter(None, timeline.excerpts(numbered, around, 0)):

@@ -13,7 +13,7 @@ from xml.etree.ElementTree import Element
 
 from jepsen.fault_words import DEFAULT_FAULTS, described
 from jepsen.garbage_collection import gc_disabled
-from jepsen.histories.operation import INVOKE, NEMESIS, Op
+from jepsen.histories.operation import INVOKE, NEMESIS, OK, Op
 from jepsen.reports import anomalies, losses, moments, offsets, timeline
 from jepsen.reports.fault_windows import FaultWindow, windows
 from jepsen.reports.markup import brief, element, page, table
@@ -206,12 +206,17 @@ def lines_of_keys(
     history: Iterable[Op], found: anomalies.Anomalies, lines: Mapping[HistoryMoment, HistoryLine]
 ) -> Iterator[tuple[str, list[HistoryLine], set[int]]]:
     """Yield keys that are not linearizable, each with an excerpt of its own operations, and the
-    positions of those that the anomaly names."""
+    positions of those that the anomaly names.
+
+    A key's last acknowledged write before these is shown too, even if an outage lies between.
+    """
     for sentence in found.get("nonlinearizable", ())[: anomalies.OPEN]:
         if match := _KEY.match(sentence):
             positions = {lines[each].position for each in moments.of(sentence) if each in lines}
             of_key = _of_key(history, match[1])
             around = [n for n, line in enumerate(of_key) if line.position in positions]
+            before = enumerate(of_key[: min(around, default=0)])
+            around += [n for n, (_, op) in before if op.type == OK and op.f != "read"][-1:]
             for excerpt in filter(None, timeline.excerpts(of_key, around, 0)):
                 yield match[1], excerpt, positions
 

@@ -89,6 +89,14 @@ def test_each_anomaly_is_named_and_explained(
             assert (example["text"] if isinstance(example, dict) else example) in text
 
 
+def test_a_stale_read_is_shown_with_the_last_acknowledged_write_of_its_key() -> None:
+    down = "1 fail write [8, 3]; " * 50
+    lines = history(f"0 ok write [8, 2]; 0 ok write [9, 4]; {down} 1 ok read [8, null]")
+    ops = [op._replace(time=1000 * number) for number, op in enumerate(lines)]
+    found = page("register", ops, linearizability.judge(ops, REGISTER, keyed=True))
+    assert "key 8, 0.000000 s to " in found.text
+
+
 def test_it_says_how_to_repeat_the_run() -> None:
     text = page("set", [], None, faults=[], pace=0.5).text
     assert "unfinished" in text
