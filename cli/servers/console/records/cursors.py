@@ -27,6 +27,7 @@ _DECODER: Final = msgspec.json.Decoder(
         frozenset[int],
         Annotated[int, msgspec.Meta(ge=0, lt=10**13)],
         dict[int, tuple[_Number, _Number]],
+        str,
     ]
 )
 
@@ -44,6 +45,8 @@ class Cursor(NamedTuple):
     """Times such as `15m` count back from here, in all of the search's requests."""
     whole: Mapping[int, tuple[int, int]] = {}
     """The range of all offsets that the search covers in each partition, read or not."""
+    topic_id: str = ""
+    """The offsets mean nothing in a later topic of the same name."""
 
 
 def encode(cursor: Cursor, kept: dict[str, str]) -> str:

@@ -20,7 +20,7 @@ from cli.servers.console.records.cursors import Cursor
 from cli.servers.console.records.scan import RecordScan, ScanSpan
 from cli.servers.console.routes import ConsoleRoutes, Data, ViewRefused
 from cli.servers.console.views import forms
-from cli.servers.console.views.topics import heading, leader_of, partitions_of
+from cli.servers.console.views.topics import heading, id_of, leader_of, partitions_of
 from cli.servers.console.visit import Visit
 from cli.servers.web.logins import WebUser
 from cli.terminal import exact_json
@@ -149,6 +149,10 @@ class RecordSearch:
         The ranges come from the query parameter `cursor`, if the search is being continued. Offsets
         that retention has deleted in the meantime are left out.
         """
+        topic_id = await id_of(self.visit, self.topic)
+        if self.given and self.given.topic_id != topic_id:
+            text = "The topic was deleted and created again since this search. Search again."
+            raise ViewRefused(text, 410)
         cursor = self.given or Cursor(0, {}, frozenset([*self.ends, *self.failures]))
         # Partitions without a span get their first one, failed partitions keep theirs for a later
         # step, and all other spans are clamped to the offsets that exist now.
@@ -166,7 +170,7 @@ class RecordSearch:
                 low, high = max(span.low, self.firsts[number]), min(span.high, self._end(number))
                 spans[number] = ScanSpan(low, high, span.window)
         unknown = cursor.unknown.intersection(self.failures)
-        return Cursor(total, spans, unknown, self.began_ms, whole)
+        return Cursor(total, spans, unknown, self.began_ms, whole, topic_id)
 
     async def _lows(self, numbers: list[int]) -> dict[int, int]:
         at = self.visit.text("at").strip()
@@ -287,7 +291,8 @@ async def _listing(visit: Visit, topic: str) -> Data:
     view = forms.choice(visit, "view", decoding.VIEWS)
     search = RecordSearch(visit, topic)
     await search.look(visit.text("partition").strip())
-    total, spans, unknown, began_ms, whole = await search.cursor()
+    cursor = await search.cursor()
+    total, spans, unknown, whole = cursor.total, cursor.spans, cursor.unknown, cursor.whole
     is_live, passed = search.start == "live", 0
     if is_live and search.wanted.filter.is_empty:  # it stays live on a topic of any speed
         recent = {n: ScanSpan(max(x.low, x.high - search.limit), x.high) for n, x in spans.items()}
@@ -299,9 +304,11 @@ async def _listing(visit: Visit, topic: str) -> Data:
     if is_live:  # It covers what it has read so far.
         starts = search.firsts | {number: low for number, (low, _) in whole.items()}
         whole = {n: (starts[n], span.low) for n, span in spans.items() if n in starts}
-    kept, left = _cursors.setdefault(visit.user, {}), Cursor(total, spans, unknown, began_ms, whole)
+    kept, left = _cursors.setdefault(visit.user, {}), cursor._replace(spans=spans, whole=whole)
     covered = {number: ScanSpan(*span) for number, span in whole.items()}
-    to_download = Cursor(total, covered, frozenset() if is_live else unknown, began_ms)
+    to_download = left._replace(
+        spans=covered, unknown=frozenset() if is_live else unknown, whole={}
+    )
     return {
         "local_times": forms.local_times(visit, "until", *["at"] * (search.start == "time")),
         "download_cursor": cursors.encode(to_download, kept),

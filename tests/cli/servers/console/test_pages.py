@@ -230,6 +230,9 @@ async def test_a_download_has_the_records_of_its_search(tab):
     assert (await downloaded(search), await downloaded(tail)) == ([1, 2], [3])
     await topics.trim(tab.client, {TopicPartition("t", 0): 2})
     assert (await downloaded(search), await downloaded(tail)) == (False, [3])
+    await topics.delete(tab.client, "t")
+    await topics.create(tab.client, "t", 2, 1)
+    assert await downloaded(tail) is False
     assert "is after Until" in (await tab.get(f"{RECORDS}?start=time&at=1h&until=2h")).text
 
 
