@@ -117,6 +117,7 @@ async def serve_metrics(copier: Copier, address: Address | None) -> None:
     once."""
     if address is None:
         return
+    from metadata.settings.brokers import ADMIN_TOKEN
     from metadata.settings.name_access import NameAccess
     from partitions.ops import http
     from partitions.ops.endpoints import AdminResponse, text_answer
@@ -125,7 +126,13 @@ async def serve_metrics(copier: Copier, address: Address | None) -> None:
     from partitions.tools.admin.broker_metrics import TOKEN_VARIABLE
 
     token = os.environ.get(TOKEN_VARIABLE, "").strip()
-    access = NameAccess(is_restricted=True, token=token or None)
+    try:
+        access = NameAccess(is_restricted=True, token=ADMIN_TOKEN.parse(token) if token else None)
+    except ValueError:
+        raise errors.Invalid(
+            f"{TOKEN_VARIABLE} is not {ADMIN_TOKEN.allowed}: "
+            "`quorate storage random-id` generates a token"
+        ) from None
     pseudonyms = Pseudonyms(secrets.token_bytes(32))
 
     async def respond(request: http.HttpRequest) -> AdminResponse:

@@ -85,6 +85,7 @@ def _optional_url(text: str) -> str:
 
 _QUEUED_BYTES = 256 * 1024 * 1024
 _DIRECTORY = Pattern(r"[^,\x00]{1,4096}", "the path of one directory")
+ADMIN_TOKEN = Pattern(r"[!-~]{16,256}", "16 to 256 ASCII characters without spaces")
 
 IDENTITY: tuple[ConfigDef, ...] = (
     ConfigDef(
@@ -266,7 +267,7 @@ LISTENERS: tuple[ConfigDef, ...] = (
     ),
     ConfigDef(
         "admin.token",
-        password(Pattern(r"[!-~]{16,256}", "16 to 256 ASCII characters without spaces")),
+        password(ADMIN_TOKEN),
         "Bearer token with which a client of `admin.listener`, such as Prometheus, sees the names "
         "of topics and groups although ACLs are enforced. `quorate storage random-id` generates "
         "one.",

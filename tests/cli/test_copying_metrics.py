@@ -11,6 +11,7 @@ import trio
 from cli.copying.running import serve_metrics
 from partitions.copy.mirror.following import Mirror
 from partitions.tools.admin import broker_metrics
+from partitions.tools.errors import Invalid
 from raftlog import free_ports
 from raftlog.addresses import Address
 from tests.mutants import caught
@@ -63,3 +64,10 @@ def test_a_source_with_acls_has_its_topics_named_on_loopback_and_for_the_token(m
     assert not names(protected) and not names(protected, "wrong")
     with caught(serve_metrics, "is_restricted=True", "is_restricted=False"):
         assert not names(protected)
+
+
+def test_a_token_that_a_broker_would_refuse_is_refused(monkeypatch):
+    monkeypatch.setenv(broker_metrics.TOKEN_VARIABLE, "short")
+    monkeypatch.setattr("cli.copying.running.note", pytest.fail)
+    with pytest.raises(Invalid, match="QUORATE_ADMIN_TOKEN is not 16 to 256"):
+        trio.run(serve_metrics, None, Address("127.0.0.1", 0))
