@@ -293,13 +293,19 @@ def of_share_groups(
         yield HealthWarning(HealthCause.SHARE_GROUP_FULL, f"broker {node}: {bounds.STORED_STATE}")
 
 
-def of_dead_letters(stuck: Mapping[ShareKey, str], leader: ShareLeader) -> Iterator[HealthWarning]:
+def of_dead_letters(
+    stuck: Mapping[ShareKey, str], image: MetadataImage, leader: ShareLeader
+) -> Iterator[HealthWarning]:
     """Warn about share groups whose dead letters cannot be written; `stuck` has the reasons."""
-    reasons = {key.group_id: reason for key, reason in stuck.items()}
-    for group, reason in nsmallest(SHARE_GROUPS_MAX, reasons.items()):
+    reasons = {
+        key.group_id: (source.name, reason)
+        for key, reason in stuck.items()
+        if (source := image.topics.get(key.topic_id)) is not None
+    }
+    for group, (source_name, reason) in nsmallest(SHARE_GROUPS_MAX, reasons.items()):
         text = f"the dead letters of share group {group} are stuck: {reason}"
         topic = leader.rules(group).dead_letter_topic
-        yield HealthWarning(HealthCause.DEAD_LETTERS_STUCK, text, [topic])
+        yield HealthWarning(HealthCause.DEAD_LETTERS_STUCK, text, [source_name, topic])
 
 
 def of_moves(stuck: Mapping[str, str], incomplete: Mapping[str, str]) -> Iterator[HealthWarning]:

@@ -120,6 +120,22 @@ def test_dead_letters_of_a_later_topic_wait_while_their_owner_may_not_read_it(si
     assert dead_letters(site, "dlq.mine") == [b"mine", b"cards"]
 
 
+def test_health_names_the_topic_of_waiting_dead_letters_only_to_those_who_may_describe_it(site):
+    site.allow("READ topic:dlq.mine", "DESCRIBE cluster", "DESCRIBE_CONFIGS cluster")
+    set_up_as_user(site, "dlq.mine")
+    assert dead_letters_after_rejecting(site, "cards", "dlq.mine") == []
+    health = site.user("cluster health -o json").out
+    assert "dead_letters_stuck" in health and "cards" not in health
+    site.allow("DESCRIBE topic:cards")
+    assert "may not read the topic cards" in site.user("cluster health -o json").out
+
+
+def test_a_new_queue_does_not_report_its_owner_as_a_former_setting(site):
+    site.allow("ALL topic:*", "ALL group:q")
+    created = site.user("queue create q --partitions 1")
+    assert created.code == 0 and "keeps its settings" not in created.err
+
+
 def test_an_owner_needs_no_read_until_it_can_read_the_usual_topic(site):
     set_up_as_user(site, "dlq.g")
     assert dead_letters_after_rejecting(site, "first", "dlq.g") == [b"first"]
