@@ -44,7 +44,7 @@ class Condition:
         self._text = wanted[1:-1] if is_quoted else wanted
         self._number = _number(self._text)
         self._float = math.nan if self._number is None else float(self._number)
-        self._order = _ORDERS.get(sign, operator.eq)
+        self._order: Callable[[Any, Any], bool] = _ORDERS.get(sign, operator.eq)
         self._is_negated = sign == "!="
         self._test = (
             self._contains if sign == "~" else self._is_ordered if sign in _ORDERS else self._equals
