@@ -117,7 +117,8 @@ jepsen: $(VENV)/.installed-dev      ## every workload under all faults, for 35 s
 	@$(BIN)/python -m cli.main jepsen test-all --time-limit 35 $(ARGS)
 
 rolling: $(VENV)/.installed-dev     ## rolling restarts under load, checked by `quorate jepsen`: ROUNDS=10, of 15 seconds each
-	@$(BIN)/python -m cli.main jepsen run --nemesis restart --each $$((15 * $(or $(ROUNDS),10)))
+	@$(BIN)/python -m cli.main jepsen run --each 9 \
+		--nemesis $$(seq $(or $(ROUNDS),10) | sed 's/.*/restart/' | paste -sd, -)
 
 groups-soak: $(VENV)/.installed-dev ## groups and administration while brokers are killed, stopped and drained: SECONDS=120, SEED=one
 	@for workload in subscribe offsets admin; do \
