@@ -155,7 +155,8 @@ class LiveRun(RunContext):
             workload.optional_operations = getattr(system, "optional_operations", ())
         self.follows_faults = isinstance(workload, FollowsFaults)
         self._calls = calls or AdapterCalls(system, plan.start_timeout_s)
-        self.recovery_s = max(self.recovery_s, self._calls.start_timeout_s)
+        if plan.faults:
+            self.recovery_s = max(self.recovery_s, self._calls.start_timeout_s)
         self.client_grace_s = CLIENT_GRACE_S
         self.progress = RunProgress()
         self.stuck = False

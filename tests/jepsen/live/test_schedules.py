@@ -382,6 +382,11 @@ def test_clients_wait_for_the_start_timeout_after_the_last_heal(typed_s, waits_s
     assert LiveRun(plan, MemorySystem(), RegisterWorkload(), [].append).recovery_s == waits_s
 
 
+def test_clients_wait_for_no_start_in_a_run_without_faults():
+    run = LiveRun(LivePlan([], None, 1), MemorySystem(), RegisterWorkload(), [].append)
+    assert run.recovery_s == 40
+
+
 def test_the_figures_name_the_faults_that_ran_and_the_others():
     system = Electing(links=BusyLinks())
     _, figures = ran(["kill", "pause:one", "partition"], 0.01, system=system, are_named=False)
