@@ -231,10 +231,10 @@ def consume(
     records to search. With --group, the offsets of records that do not match are committed too.
 
     --timeout limits the wait for the partitions' end offsets. With --until-end, --until or --last,
-    and without --group, it also limits the wait for records, and the command exits with 7 if
-    --timeout-ms stops it early. Otherwise only --timeout-ms limits that wait. If an open
-    transaction holds back records that these options select, the command waits for --timeout, or
-    30 s without it.
+    and without --group, it also limits the wait for records. Otherwise only --timeout-ms limits
+    that wait. The command exits with 7 if --timeout-ms stops it before the end that these options
+    set. If an open transaction holds back records that they select, the command waits for
+    --timeout, or 30 s without it.
 
     If retention or a trim overtakes the read of a partition, the command fails. With --group it
     warns and goes on, and then exits with 7 if it ends by itself.

@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 
 FETCHING = {"fetch.queue.backoff.ms": 10}
 """Shortens librdkafka's pause when its fetch queue is full, which is a whole second by default."""
+END_WAIT_S = 2.0
+"""The shortest wait for a partition's end, which librdkafka only reports after a long poll."""
 
 
 def consume_group(
@@ -34,6 +36,7 @@ def consume_group(
 ) -> None:
     """Print the records of the partitions that the group assigns. Raises Failed."""
     there = ReachabilityReporter(target.bootstrap)
+    target = target.without("log_level")  # The reader learns of resets from the log.
     logins = FailedLogins(lambda: clients.tls_refusal(target.renewed()))
     client = renewing.consumer(
         target, **FETCHING, **reader.settings(), error_cb=partial(_on_error, there, logins)
@@ -72,14 +75,25 @@ def consume_group(
 def _until_idle(
     source: Iterator[list[Message]], idle_ms: int | None, reader: GroupReader
 ) -> Iterator[list[Message]]:
-    """Yield lists of records until none has arrived for `idle_ms` since the group was joined."""
+    """Yield lists of records until none has arrived for `idle_ms` since the group was joined.
+
+    Raises Differs if that is before the end of a read that has one.
+    """
     heard = time.monotonic()
     for messages in source:
         yield messages
         if messages or not reader.has_joined():
             heard = time.monotonic()
-        elif idle_ms is not None and time.monotonic() - heard > idle_ms / 1000:
-            return
+        elif idle_ms is not None and (silent_s := time.monotonic() - heard) > idle_ms / 1000:
+            if not (unread := reader.unread()):
+                return
+            if silent_s > END_WAIT_S:
+                names = some_of(f"{topic} partition {number}" for topic, number in sorted(unread))
+                raise Differs(
+                    f"nothing received for {silent_s:.1f} s, though the end is not reached in "
+                    f"{names}",
+                    "allow more time with --timeout-ms",
+                )
 
 
 def _on_error(there: ReachabilityReporter, logins: FailedLogins, error: KafkaError) -> None:

@@ -12,6 +12,7 @@ from partitions.client.read_ends import ReadEnds
 from partitions.tools.admin.topic_partitions import TopicAndPartition
 from partitions.tools.librdkafka import clients
 from partitions.tools.librdkafka.messages import arrived, fetched_watermarks
+from partitions.tools.librdkafka.offset_resets import OffsetResets
 from partitions.tools.notices import SILENT_S, waiting
 from partitions.tools.target import DEFAULT_PATIENCE_S, Target
 
@@ -79,6 +80,7 @@ class GroupReader:
         """The offsets of the last asynchronous commit, whose result is unknown."""
         self._committed: dict[TopicAndPartition, int] = {}
         self._inherited: dict[TopicAndPartition, TopicPartition] | None = None
+        self._resets = OffsetResets()
         self._when = time.monotonic()
 
     def settings(self) -> dict[str, Any]:
@@ -89,12 +91,19 @@ class GroupReader:
             "enable.auto.commit": False,
             "enable.auto.offset.store": False,
             "enable.partition.eof": True,
+            "logger": self._resets,
             "on_commit": self._on_commit,
         }
 
     def has_joined(self) -> bool:
         """Return whether the group has given this member an assignment, even an empty one."""
         return self._assigned is not None
+
+    def unread(self) -> set[TopicAndPartition]:
+        """Return the assigned partitions in which a read with an end has not reached it."""
+        if not self._until_end or self._assigned is None:
+            return set()
+        return self._assigned - self._at_end.keys()
 
     def batches(
         self, client: Consumer, is_record: Callable[[Message], bool]
@@ -193,7 +202,7 @@ class GroupReader:
     def _done(self) -> bool:
         if self._left == 0:
             return True
-        if not self._until_end or self._assigned is None or self._assigned - self._at_end.keys():
+        if not self._until_end or self._assigned is None or self.unread():
             return False
         if self._patience_ends is None and self._cut_short():
             # The records up to a high watermark may just be on their way, so poll once more.
@@ -245,9 +254,11 @@ class GroupReader:
     def _check_gap(self, client: Consumer, partition: TopicAndPartition, offset: int) -> None:
         """Warn if the consumer has come to `offset` past records that are deleted.
 
-        librdkafka jumps over those without an event. Markers and compaction leave gaps too, but
-        not before the log's start.
+        librdkafka jumps over those with a reset. Markers and compaction leave gaps too, which lie
+        before the log's start if the records around them were deleted after they were fetched.
         """
+        if not self._resets.has_any:
+            return
         log_start, _ = fetched_watermarks(client, partition)
         expected = self._next.get(partition)
         if expected is None and log_start > 0:

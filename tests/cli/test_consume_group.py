@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
 from confluent_kafka import OFFSET_INVALID, Consumer, KafkaError, KafkaException, TopicPartition
 
+from cli.records import group_consuming
 from cli.records.group_reader import GroupReader
 from cli.shared_options import Address, Target
 from partitions.client.read_ends import ReadEnds
-from partitions.tools.errors import Failed
+from partitions.tools.errors import Differs, Failed
 from tests.cli.conftest import Runner
 from tests.cli.mock_cluster import PARTITIONS, MockCluster
 
@@ -274,7 +276,42 @@ def test_deleted_records_are_named(capsys, inherited, events, skipped, is_overta
     member = Member(events)
     member.inherited, member.watermarks = TopicPartition("t", 0, inherited, "state"), (3, 9)
     reader, source = reading(member)
+    reader.settings()["logger"].log(logging.WARNING, "%s [%s] %s", "OFFSET", "client", "reset")
     next(source)
     said = capsys.readouterr().err
     assert f"the offsets {skipped} are skipped" in said if skipped else not said
     assert bool(reader.overtaken) is is_overtaken
+
+
+def test_a_marker_between_records_that_were_fetched_in_time_is_no_deletion(capsys):
+    member = Member([Event(0), Event(2), Event(4, end=True)])
+    member.watermarks = (4, 4)
+    reader, source = reading(member)
+    next(source)
+    assert (capsys.readouterr().err, reader.overtaken) == ("", set())
+
+
+def test_a_reset_by_librdkafka_is_noticed(quorate, mock):
+    mock.create("expired")
+    consumer = Consumer({"bootstrap.servers": mock.bootstrap, "group.id": "late", "log_level": 0})
+    consumer.commit(offsets=[TopicPartition("expired", 1, 0)], asynchronous=False)
+    consumer.close()
+    mock.fill("expired", 1, [bytes(900_000)] * 8)  # The mock broker keeps 5 MiB.
+    words = ("-g", "late", "-e", "-f", "%o ", "-X", "log_level=0")
+    result = quorate("consume", "expired", "-b", mock.bootstrap, *words)
+    first = int(result.out.split()[0])
+    assert f"the offsets 0 to {first - 1} are skipped" in result.err
+
+
+def test_going_idle_before_the_end_is_no_success(monkeypatch):
+    def until_idle(events, **how):
+        member = Member(events)
+        member.watermarks = (0, 2)
+        reader, source = reading(member, **how)
+        return sum(map(len, group_consuming._until_idle(source, 1, reader)))
+
+    monkeypatch.setattr(group_consuming, "END_WAIT_S", 0)
+    assert until_idle([Event(0)]) == 1
+    assert until_idle([Event(0), Event(1)], until_end=True) == 2
+    with pytest.raises(Differs, match="the end is not reached in t partition 0"):
+        until_idle([Event(0)], until_end=True)
