@@ -21,7 +21,7 @@ IMAGE_BYTES: Final = 16 << 30
 """An image is sparse, so it takes only the space that its node has written to."""
 COMMAND_S: Final = 300.0
 MKFS: Final = ("mkfs.ext4", "-q", "-F", "-m0", "-Elazy_itable_init,lazy_journal_init")
-NO_DIRECTORY: Final = "its adapter names no data directory: see docs/jepsen/adapters.md"
+NO_DIRECTORY: Final = "its adapter names no data directory: give it `data_directory(node)`"
 log = logging.getLogger(__name__)
 
 

@@ -45,6 +45,9 @@ _OUTCOMES: Final = (
     "no effect)\nor `info` (its outcome is unknown). A process is one client. The nemesis injects "
     "the faults."
 )
+_POWER_LOSS: Final = (
+    "A node without power was killed, and lost what it had not synced in its data directory."
+)
 
 
 def write(
@@ -157,10 +160,13 @@ def _versions(logs: Mapping[str, str]) -> Iterator[str]:
 
 def _faults(history: Iterable[Op], began: datetime) -> Iterator[str]:
     """List the faults, also by the clock, so that they can be found in the nodes' logs."""
-    for each in windows(history):
+    faults = windows(history)
+    for each in faults:
         clock = (began + timedelta(seconds=each.begun / 1e9)).time().isoformat("milliseconds")
         span = f"{each.begun / 1e9:.3f} s ({clock}) to {each.ended / 1e9:.3f} s"
         yield f"{span}: {described(each.fault, each.whom)}"
+    if any(each.fault == "power" for each in faults):
+        yield _POWER_LOSS
 
 
 def _operations(results: Mapping[str, Any], history: Iterable[Op]) -> Iterator[str]:

@@ -7,6 +7,7 @@ import os
 import re
 import signal
 from collections.abc import Callable, Mapping
+from datetime import UTC, datetime
 from itertools import count
 from pathlib import Path
 from types import SimpleNamespace
@@ -21,6 +22,7 @@ from jepsen import workers
 from jepsen.adapter import Option
 from jepsen.clients.client import Client, Failed, Unsuitable
 from jepsen.faults.schedule import FaultSet
+from jepsen.histories.operation import Op
 from jepsen.live import adapter_calls, periodic_check, runner
 from jepsen.live.nemesis import LiveNemesis
 from jepsen.presets import PRESETS, Preset
@@ -305,6 +307,13 @@ def test_a_bug_report_explains_the_verdict_without_secrets_or_data(run, quorate,
     assert re.search(r"^> .* process \d+ \(node \d\) +ok ", texts["operations.txt"], re.MULTILINE)
     again = quorate("jepsen", "analyze", str(folder), "-ojson")
     assert json.loads(again.out)["anomalies"] == json.loads(result.out)["anomalies"]
+
+
+@pytest.mark.parametrize("fault", ["power", "kill"])
+def test_a_bug_report_says_what_a_power_loss_does(fault):
+    history = [Op("info", "nemesis", fault, [1], time, None) for time in (1, 2)]
+    lines = bug_report._faults(history, datetime.now(UTC))
+    assert any("had not synced" in line for line in lines) == (fault == "power")
 
 
 def test_a_bug_report_stays_small(run, monkeypatch):
