@@ -7,8 +7,6 @@ from enum import IntEnum
 from functools import partial
 from typing import Final
 
-import msgspec
-
 from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
 from cli.servers.console.views import forms
 from cli.servers.console.visit import Visit
@@ -180,11 +178,8 @@ async def list_quotas(visit: Visit) -> Data:
 
 
 def _entity(visit: Visit) -> quotas.QuotaOwner:
-    if owner := visit.text("owner"):  # of a row, whose name may even be "(default)"
-        try:
-            return msgspec.json.decode(owner, type=quotas.QuotaOwner)
-        except msgspec.DecodeError:
-            raise ViewRefused("The form names no quota. Reload the page.", 400) from None
+    if visit.text("owner"):  # of a row, whose name may even be "(default)"
+        return forms.carried(visit, "owner", quotas.QuotaOwner)
     names = [visit.text(kind) for kind in quotas.KINDS]
     if not any(names):
         raise ViewRefused(f"Give a user, a client id or an address, or {DEFAULT} for one.", 400)

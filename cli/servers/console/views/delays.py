@@ -18,6 +18,7 @@ from cli.servers.console.cache import FRESH_S
 from cli.servers.console.records import decoding
 from cli.servers.console.records.chunks import RecordField
 from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
+from cli.servers.console.views import forms
 from cli.servers.console.views.topics import heading, id_of, partitions_of, require_same_topic
 from cli.servers.console.visit import Visit
 from partitions.client import ClientError
@@ -34,7 +35,11 @@ KEY_SEARCH_S: Final = 20.0
 KEY_AGE_S: Final = 10.0
 """Its result is cached this long."""
 REFUSED_LISTED: Final = 50
+RETRIED_MAX: Final = 10_000
+"""The form *Retry all* names each of its records, and at most this many."""
 SHOWN_BYTES: Final = 1024
+_Place = tuple[str, int, int]
+"""A delay topic, a partition and an offset."""
 
 routes = ConsoleRoutes()
 
@@ -82,6 +87,7 @@ async def delayed(visit: Visit, topic: str) -> Data:
         "next": _place(page[-1]) if len(records) > len(page) else None,
         "may_read": may_read,
         "refused": refused,
+        "to_retry": await visit.shared(("to retry", *keeping), partial(_to_retry, visit, keeping)),
     }
 
 
@@ -126,6 +132,13 @@ async def _kept(visit: Visit, partitions: list[tuple[str, int]], may_read: bool)
         {**await _row(visit, record), "reason": reason, "stored_at": stored_at}
         for record, reason, stored_at in found
     ]
+
+
+async def _to_retry(visit: Visit, partitions: list[tuple[str, int]]) -> list[_Place]:
+    """Return the places of refused records, ordered by their due times."""
+    found = await refused_records.listed(visit.client, partitions, RETRIED_MAX, with_contents=False)
+    records = sorted((each.record for each in found), key=lambda each: each.due_ms)
+    return [(each.delay_topic, each.partition, each.offset) for each in records]
 
 
 async def _row(visit: Visit, record: delays.DelayedRecord) -> Data:
@@ -175,12 +188,14 @@ async def retry(visit: Visit, topic: str) -> Done:
 
 @routes.action("/topics/{topic}/delayed/retry-all")
 async def retry_all(visit: Visit, topic: str) -> Done:
-    """Retry the delivery of all rejected records in the topic's delay topics."""
+    """Retry the delivery of the records that had been rejected when the page was shown."""
+    shown: dict[tuple[str, int], list[int]] = {}
+    for delay_topic, partition, offset in forms.carried(visit, "records", list[_Place]):
+        shown.setdefault((delay_topic, partition), []).append(offset)
+    for delay_topic in {name for name, _ in shown}:
+        await require_same_topic(visit, delay_topic)
     rows = []
-    for delay_topic, partition in delays.partitions_in(
-        await delays.required_delay_topics(visit.client, topic)
-    ):
-        offsets = await refused_records.offsets_in(visit.client, delay_topic, partition)
+    for (delay_topic, partition), offsets in shown.items():
         rows += await refused_records.retry(visit.client, delay_topic, partition, offsets)
     return _retried(rows, topic)
 

@@ -9,6 +9,8 @@ from datetime import UTC, timedelta, timezone, tzinfo
 from typing import Any, Final, TypeVar
 from zoneinfo import ZoneInfo
 
+import msgspec
+
 from cli.servers.console.paging import Paged
 from cli.servers.console.routes import Data, ViewRefused
 from cli.servers.console.visit import Visit
@@ -70,11 +72,20 @@ def new_name(visit: Visit, field: str, of: str) -> str:
 def require_shown(visit: Visit, current: str, change: str) -> None:
     """Refuse a form that was opened for another object of the same name.
 
-    Its field `shown` identifies the object that its page has shown, and `current` the one that the
+    Its fields `shown` identify the objects that its page has shown, and `current` one that the
     action would now get. `change` tells the user what has happened in between.
     """
-    if visit.text("shown") != current:
+    if current not in visit.texts("shown"):
         raise ViewRefused(f"Nothing was changed: {change}. Reload the page.", 409)
+
+
+def carried(visit: Visit, name: str, kind: type[T]) -> T:
+    """Decode a hidden field in which a page has left JSON for its action."""
+    try:
+        return msgspec.json.decode(visit.text(name), type=kind)
+    except msgspec.DecodeError:
+        text = "Nothing was changed: this form is incomplete. Reload the page."
+        raise ViewRefused(text, 400) from None
 
 
 def whole(text: str, what: str, low: int, high: int) -> int:

@@ -142,11 +142,7 @@ def _change(row: ResetRow) -> int | None:
 @routes.action("/groups/{group}/reset", confirm="group")
 async def reset(visit: Visit, group: str) -> Done:
     """Move the offsets of a group without members, exactly as the preview has shown."""
-    try:
-        shown = msgspec.json.decode(visit.text("moves"), type=set[_Move])
-    except msgspec.DecodeError:
-        shown = set()
-    if not shown:
+    if not visit.text("moves") or not (shown := forms.carried(visit, "moves", set[_Move])):
         raise ViewRefused("Nothing was changed. A reset needs a dry run first.", 400)
     plan = {TopicPartition(topic, number): Goal("offset", new) for topic, number, _, new in shown}
     for row in await group_resets.reset(visit.client, group, [], plan, False):

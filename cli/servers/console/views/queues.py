@@ -16,10 +16,12 @@ from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, u
 from cli.servers.console.views import forms, records
 from cli.servers.console.views.delays import all_delay_topics
 from cli.servers.console.views.groups import share_counts
+from cli.servers.console.views.topics import id_of
 from cli.servers.console.visit import Visit
 from cli.servers.web.logins import WebUser
 from metadata.input.text import printable
-from partitions.client import ClientError, results
+from partitions.client import ClientError, TopicPartition, results
+from partitions.records.unsent import Unsent
 from partitions.tools.admin.connecting import told
 from partitions.tools.admin.queues import dead_letters
 from partitions.tools.admin.queues.journal import unsent_dead_letters
@@ -162,14 +164,15 @@ async def listing(visit: Visit) -> Data:
     return {"queues": forms.with_rows(page, shown)} | missing
 
 
-async def _dead_letters(visit: Visit, topic: str) -> tuple[list[Data], list[str]]:
+async def _dead_letters(
+    visit: Visit, topic: str, known: dict[TopicPartition, Unsent]
+) -> tuple[list[Data], list[str]]:
     """Return the newest messages of a dead-letter topic that have not been replayed, and a list
     with the error message if a fetch failed."""
     search = records.RecordSearch(visit, topic)
     await search.look("")
     for error in search.failures.values():
         raise error
-    known = await visit.shared(("unsent", topic), partial(unsent_dead_letters, visit.client, topic))
     left = {at.partition: [x for x in each.spans() if x] for at, each in known.items()}
     rows: list[Data] = []
     for _ in range(STEPS_MAX):
@@ -201,9 +204,14 @@ async def _shown(visit: Visit, topic: str, dead_letter: FoundRecord) -> Data:
 async def one(visit: Visit, queue: str) -> Data:
     """Show one queue with its newest dead letters."""
     found = await _queue(visit, queue)
-    rows, problems = (
-        await _dead_letters(visit, found.dead_letter_topic) if found.dead_letter_topic else ([], [])
-    )
+    rows: list[Data] = []
+    problems, to_replay = ["their topic is missing, or hidden from you"], None
+    if topic := found.dead_letter_topic:
+        find = partial(unsent_dead_letters, visit.client, topic)
+        known = await visit.shared(("unsent", topic), find)
+        rows, problems = await _dead_letters(visit, topic, known)
+        ends = {at.partition: each.end for at, each in known.items()}
+        to_replay = {"topic_id": await id_of(visit, topic), "ends": ends}
     stayed = _stayed.get(visit.user, {}).get(found.dead_letter_topic or "", [])
     reasons = {(each.partition, each.offset): each.reason for each in stayed}
     rows = [{**x, "stayed": reasons.pop((x["partition"], x["offset"]), None)} for x in rows]
@@ -213,16 +221,16 @@ async def one(visit: Visit, queue: str) -> Data:
         "destinations": await _destinations(visit, found),
         "older_stayed": list(dict.fromkeys(reasons.values())),
         "dead_letters": ordered(rows, visit.text("sort")),
-        "problems": problems
-        if found.dead_letter_topic
-        else ["their topic is missing, or hidden from you"],
+        "to_replay": to_replay,
+        "problems": problems,
         "lag": await visit.lag_plot(found.group, found.topic),
     }
 
 
 @routes.action("/queues/{queue}/replay", confirm="queue")
 async def replay(visit: Visit, queue: str) -> Done:
-    """Replay a queue's dead letters to their original topics, for about `REPLAY_S` at most."""
+    """Replay the dead letters that a queue had when its page was shown, for about `REPLAY_S` at
+    most."""
     deadline = trio.current_time() + REPLAY_S
 
     def has_time(outcome: ReplayOutcome) -> bool:
@@ -231,8 +239,10 @@ async def replay(visit: Visit, queue: str) -> Done:
     visit.account.forget()
     found = await _queue(visit, queue)
     topic = require_dead_letter_topic(found)
-    forms.require_shown(visit, topic, f"the dead letters of {queue} now go to {topic}")
-    outcome = await Replay(visit.client, found, goes_on=has_time).run()
+    change = f"the dead-letter topic of {queue} was changed, or deleted and created again"
+    forms.require_shown(visit, await id_of(visit, topic), change)
+    ends = forms.carried(visit, "ends", dict[int, int])
+    outcome = await Replay(visit.client, found, ends=ends, goes_on=has_time).run()
     _stayed.setdefault(visit.user, {})[topic] = outcome.reasons
     sentences = list(outcome.sentences(named=3))
     if not outcome.is_complete:
@@ -240,6 +250,7 @@ async def replay(visit: Visit, queue: str) -> Done:
             "more are left: replay again, or use `quorate queue dead-letters --replay`"
         )
     text = " ".join(f"{each[0].upper()}{each[1:]}." for each in sentences)
-    if outcome.stayed and not outcome.destinations:
+    if not outcome.destinations:
+        text = text or "These dead letters have already been replayed or deleted."
         raise ViewRefused(f"Nothing was sent. {text}", 409)
-    return Done(text or "There are no dead letters.", url("/queues/{}", queue))
+    return Done(text, url("/queues/{}", queue))

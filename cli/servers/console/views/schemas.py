@@ -79,11 +79,15 @@ async def version(visit: Visit, subject: str) -> Data:
     return {**found, "topic": topic if has_topic else None, "levels": list(LEVELS)}
 
 
-def _version(subject: str, wanted: int, against: int, client: RegistryClient) -> Data:
+def _versions(subject: str, client: RegistryClient) -> list[int]:
     try:
-        numbers = client.versions(subject)
+        return client.versions(subject)
     except NotFound:
         raise ViewRefused(f"There is no subject {subject}.", 404) from None
+
+
+def _version(subject: str, wanted: int, against: int, client: RegistryClient) -> Data:
+    numbers = _versions(subject, client)
     latest = client.version(subject)
     entry = client.version(subject, wanted) if wanted else latest
     against = against or max([n for n in numbers if n < (entry.version or 0)], default=0)
@@ -164,6 +168,7 @@ async def set_level(visit: Visit, subject: str) -> Done:
     """Set the compatibility level of one subject."""
     forms.required(visit, "level", "a level")
     level = forms.choice(visit, "level", LEVELS)
+    await _ask(visit, partial(_versions, subject))  # A registry takes a level for any name.
     await _ask(visit, lambda client: client.set_level(subject, level))
     return Done(f"The compatibility of {subject} is now {level}.", url("/schemas/{}", subject))
 

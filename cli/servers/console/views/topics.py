@@ -399,6 +399,7 @@ async def change(visit: Visit, topic: str) -> Done:
     else:
         value = plain_value(TOPIC, name, visit.text("value").strip())
         edit, outcome = SettingChange("set", name, value), f"is now {value or 'empty'}"
+    await require_same_topic(visit, topic)
     await configs.alter(visit.client, ConfigOwner(TOPIC, topic), [edit])
     return Done(f"{name} {outcome}.", url("/topics/{}/settings", topic))
 
@@ -408,6 +409,7 @@ async def grow(visit: Visit, topic: str) -> Done:
     """Add partitions to a topic and its delay topics until they have the form's `total`."""
     total = forms.whole(visit.text("total"), "The number of partitions", 1, PARTITIONS_MAX)
     accepts = visit.flag("accept_moved_keys")
+    await require_same_topic(visit, topic)
     await growth.grow(visit.client, topic, total, accepts_moved_keys=accepts)
     return Done(f"Topic {topic} has {counted(total, 'partition')}.", url("/topics/{}", topic))
 

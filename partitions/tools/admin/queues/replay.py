@@ -35,7 +35,7 @@ letter that cannot be sent. After a crash, it duplicates what it had sent since 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
@@ -146,10 +146,14 @@ class Replay:
         queue: ShareQueue,
         *,
         dry_run: bool = False,
+        ends: Mapping[int, int] | None = None,
         goes_on: Callable[[ReplayOutcome], bool] = lambda outcome: True,
     ) -> None:
         """Prepare to send a queue's dead letters back to their topics, or with `dry_run` to only
         report what would be sent.
+
+        With `ends`, only the dead letters before these offsets are sent, and none of a partition
+        that it lacks.
 
         `goes_on` is called after each fetch of dead letters. If it returns False, the rest of that
         partition is skipped, and the outcome is marked as incomplete.
@@ -157,6 +161,7 @@ class Replay:
         self._client = client
         self._queue, self._topic = queue, require_dead_letter_topic(queue)
         self._dry_run = dry_run
+        self._ends = ends
         self._goes_on = goes_on
         self._journal: ReplayJournal | None = None
         self._origins = Origins(client, self._topic)
@@ -293,7 +298,10 @@ class Replay:
         """Fetch the unsent dead letters of the dead-letter partition `source`, and produce them to
         the topics that they came from, in batches."""
         at, in_order = 0, bool(self.outcome.missing_permission)
-        while (at := unsent.first_from(at)) < unsent.end:
+        stop = unsent.end
+        if self._ends is not None:
+            stop = min(stop, self._ends.get(source.partition, 0))
+        while (at := unsent.first_from(at)) < stop:
             # Without a journal, only a trim records progress, and no trim can pass an unsent dead
             # letter. So stop once one is left behind, and otherwise trim what has been sent.
             if in_order:
@@ -304,7 +312,7 @@ class Replay:
             if not page.offsets or not self._goes_on(self.outcome):
                 self.outcome.is_complete = False
                 return
-            returns, end = [], min(page.offsets.stop, unsent.end)
+            returns, end = [], min(page.offsets.stop, stop)
             for offset, dead_letter in page.records.items():
                 if offset < end and offset in unsent:
                     # The offsets between two dead letters hold nothing to send: they are markers,

@@ -103,7 +103,8 @@ async def test_a_topic_from_creation_to_deletion(tab):
     await done(tab, "/topics", name="orders", partitions="2", settings="retention.ms = 2d\r\n")
     assert "already exists" in await refused(tab, "/topics", name="orders")
     assert "Line 1" in await refused(tab, "/topics", name="other", settings="what")
-    await done(tab, "/topics/orders/partitions", total="3")
+    same = await tab.shown("/topics/orders", "/partitions")
+    await done(tab, "/topics/orders/partitions", **same, total="3")
     await write(tab.client, "orders", b"a", b"b", partition=2)
     (row,) = (await tab.data("/topics?q=ORD"))["topics"]["rows"]
     assert (row["partitions"], row["offsets"], row["cleanup_policy"]) == (3, 2, "delete")
@@ -114,8 +115,8 @@ async def test_a_topic_from_creation_to_deletion(tab):
         return {x["name"]: x["value"] for x in rows if x["source"] == "topic"}
 
     assert await own() == {"retention.ms": "172800000"}
-    await done(tab, "/topics/orders/settings", name="segment.bytes", value="8MiB")
-    await done(tab, "/topics/orders/settings", name="retention.ms", unset="1")
+    await done(tab, "/topics/orders/settings", **same, name="segment.bytes", value="8MiB")
+    await done(tab, "/topics/orders/settings", **same, name="retention.ms", unset="1")
     assert await own() == {"segment.bytes": "8388608"}
     assert (await tab.get("/topics/orders/settings?q=segment.bytes")).text.count("this topic") == 1
     await refused(tab, "/topics/orders/delete", confirm="t")
@@ -264,13 +265,14 @@ async def test_a_key_goes_to_its_records_and_a_new_one_where_its_producers_would
 
 
 async def test_a_compacted_topic_takes_no_guess_and_grows_only_with_consent(tab):
-    await done(tab, "/topics/t/settings", name="cleanup.policy", value="compact")
+    same = await tab.shown("/topics/t", "/partitions")
+    await done(tab, "/topics/t/settings", **same, name="cleanup.policy", value="compact")
     for n in range(12):
         await write(tab.client, "t", Record(key=b"k%d" % n, value=b"1"), partition=0)
     assert "of partition 0." in await done(tab, RECORDS, key="k1", tombstone="1")
     assert "no known partitioner" in await refused(tab, RECORDS, key="new", value="1")
-    assert "is compacted" in await refused(tab, "/topics/t/partitions", total="3")
-    await done(tab, "/topics/t/partitions", total="3", accept_moved_keys="1")
+    assert "is compacted" in await refused(tab, "/topics/t/partitions", **same, total="3")
+    await done(tab, "/topics/t/partitions", **same, total="3", accept_moved_keys="1")
 
 
 async def test_a_number_is_sent_like_the_others(tab):

@@ -113,6 +113,7 @@ async def test_subjects_their_differences_and_changes(console, registry):
     assert "<img src=x" not in (await console.get("/schemas/place")).text
     assert 'href="/schemas/place?version=1"' in (await console.get("/schemas/t-value")).text
     assert (await console.get("/schemas/other")).status == 404
+    assert "There is no subject" in (await console.post("/schemas/other/level", level="NONE")).text
 
     verdict = {"is_compatible": False, "messages": ["zip is gone", "id is new."]}
     known["POST /compatibility/subjects/t-value/versions"] = verdict
