@@ -192,5 +192,7 @@ async def delete(visit: Visit, group: str) -> Done:
     if error := (await descriptions.delete(visit.client, [group]))[group]:
         if error.code is ErrorCode.NON_EMPTY_GROUP:
             raise ViewRefused(f"Group {group} still has members. Stop its consumers first.", 409)
+        if error.code is ErrorCode.GROUP_ID_NOT_FOUND:
+            raise ViewRefused(f"There is no group {group}.", 404)
         raise error
     return Done(f"Group {group} is deleted.", url("/groups"))

@@ -40,6 +40,12 @@ from tests.cli.servers.web.kit import PASSWORDS, Reply, call, logins_of
 from tests.live.cluster import Cluster, running
 from tests.partitions.sim.test_operations import sources
 
+SMALL = {
+    "offsets.topic.num.partitions": "1",
+    "transaction.state.log.num.partitions": "1",
+    "share.coordinator.state.topic.num.partitions": "1",
+}
+
 
 class Tab:
     """A browser without scripts. It has its own cookies."""
@@ -102,6 +108,22 @@ class Tab:
     async def wait(self, seconds: float) -> None:
         """Let virtual time pass."""
         await self.client.network.sleep(seconds)
+
+
+async def done(tab, path, /, **fields):
+    reply = await tab.post(path, **fields)
+    assert reply.status == 200, reply.text
+    return reply.json()["message"]
+
+
+async def refused(tab, path, /, **fields):
+    reply = await tab.post(path, **fields)
+    assert 400 <= reply.status < 500, reply.text
+    return reply.json()["error"]
+
+
+def values(page):
+    return [each["value"]["text"] for each in page["records"]]
 
 
 _compiled_templates = cache(Templates)

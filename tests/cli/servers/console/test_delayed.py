@@ -8,9 +8,8 @@ from cli.servers.console.routes import url
 from partitions.client import TopicPartition, records, topics
 from partitions.records import Record, build_batch
 from partitions.tools.admin import delays
-from tests.cli.servers.console.kit import opened
+from tests.cli.servers.console.kit import SMALL, done, opened, refused
 from tests.cli.servers.console.subjects import MARKUP, empty_queue, write
-from tests.cli.servers.console.test_pages import SMALL, done, refused
 from tests.cli.servers.web.kit import started
 
 

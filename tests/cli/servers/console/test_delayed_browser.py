@@ -37,6 +37,8 @@ def test_records_are_cancelled_retried_and_dropped(dev, browser):
         refuse_three_of_four(client)
         browser.open(f"{dev.url}/topics/mails/delayed")
         browser.wait_for("<b>mail 2</b>", "#refused")
+        table = "document.querySelector('#refused .scroll')"
+        assert browser.script(f"return {table}.scrollWidth <= {table}.clientWidth")
         for offset, outcome in (3, "is cancelled"), (0, "is dropped"):
             browser.click(f'[data-key="{DELAY_TOPIC} 0 {offset}"] button.risky')
             browser.type("dialog[open] [name=confirm]", f"{offset}{ENTER}")

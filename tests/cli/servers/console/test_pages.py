@@ -38,15 +38,10 @@ from partitions.records import Record
 from partitions.testing.network import SimConnection
 from partitions.tools.security import quotas
 from partitions.wire import ApiKey
-from tests.cli.servers.console.kit import allow, opened
+from tests.cli.servers.console.kit import SMALL, allow, done, opened, refused, values
 from tests.cli.servers.console.subjects import MARKUP, begin_transaction, busy_queue, join, write
 from tests.cli.servers.web.kit import started
 
-SMALL = {
-    "offsets.topic.num.partitions": "1",
-    "transaction.state.log.num.partitions": "1",
-    "share.coordinator.state.topic.num.partitions": "1",
-}
 RECORDS = "/topics/t/records"
 
 
@@ -69,22 +64,6 @@ def asked(monkeypatch):
 
     monkeypatch.setattr(SimConnection, "request", request)
     return counts
-
-
-async def done(tab, path, /, **fields):
-    reply = await tab.post(path, **fields)
-    assert reply.status == 200, reply.text
-    return reply.json()["message"]
-
-
-async def refused(tab, path, /, **fields):
-    reply = await tab.post(path, **fields)
-    assert 400 <= reply.status < 500, reply.text
-    return reply.json()["error"]
-
-
-def values(page):
-    return [each["value"]["text"] for each in page["records"]]
 
 
 def test_whatever_destroys_asks_for_a_name():
@@ -527,6 +506,7 @@ async def test_a_name_that_ends_with_a_space_shows_it_and_can_be_confirmed(tab):
     assert ">billing </bdi>”" in (await tab.get("/groups")).text
     said = await refused(tab, url("/groups/{}/delete", "billing "), confirm="billing")
     assert "still has members" in said
+    assert "There is no group" in await refused(tab, "/groups/billing/delete", confirm="billing")
 
 
 @pytest.mark.parametrize("console", [SMALL], indirect=True)

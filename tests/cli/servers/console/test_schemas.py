@@ -14,8 +14,8 @@ from cli.servers.console.views.schemas import _editable
 from partitions.client import topics
 from partitions.records import Record
 from partitions.tools.client_settings.registries import RegistrySettings
+from tests.cli.servers.console.kit import done
 from tests.cli.servers.console.subjects import MARKUP, write
-from tests.cli.servers.console.test_pages import done
 from tests.cli.servers.web.kit import PASSWORDS
 from tests.partitions.tools.registry_client.kit import PLACE, TEA, prepared
 from tests.partitions.tools.tables import kit

@@ -8,11 +8,10 @@ from cli.servers.console.views import delays as delay_views
 from partitions.client import configs, topics
 from partitions.records import Record
 from partitions.tools.admin import delays
-from tests.cli.servers.console.kit import opened
+from tests.cli.servers.console.kit import SMALL, done, opened, refused, values
 from tests.cli.servers.console.subjects import empty_queue, write
-from tests.cli.servers.console.test_pages import SMALL, done, refused, values
 from tests.cli.servers.web.kit import started
-from tests.partitions.tools.admin.test_replay import dead_letter
+from tests.partitions.tools.admin.kit import dead_letter
 
 VALIDATION = "confluent.value.schema.validation"
 DELAYED = "/topics/mails/delayed"

@@ -31,6 +31,7 @@ from partitions.tools.admin.queues.lookup import DEAD_LETTER_SETTING, ShareQueue
 from partitions.tools.admin.queues.replay import Replay
 from partitions.tools.errors import Failed
 from tests.cli.conftest import send_commands_to
+from tests.partitions.tools.admin.kit import dead_letter
 
 DEAD = "dlq.orders"
 COPIES = "errors.deadletterqueue.copy.record.enable"
@@ -133,12 +134,6 @@ def test_the_journal_opens_from_afar(shop, round_trip_s):
     opened = ReplayJournal(shop.client, DEAD)
     shop.run(opened.open())
     shop.run(opened.finish(TopicPartition(DEAD, 0), range(1, 2)))
-
-
-def dead_letter(topic, value, partition=b"0"):
-    return Record(
-        value=value, headers=(("__dlq.errors.topic", topic), ("__dlq.errors.partition", partition))
-    )
 
 
 def test_dead_letters_go_back_to_their_own_topics_or_stay(shop):
