@@ -108,10 +108,11 @@ SIMULATED: Final = (
 )
 SKIPPED: Final = "poll-skip int-poll-skip"
 """A record that consumers miss shows as one of these, before the final reads can call it lost."""
+REWOUND: Final = "nonmonotonic-poll int-nonmonotonic-poll"
 _DEFAULT: Final = ",".join(DEFAULT_FAULTS)
 REPORTED: Final = (
     Trial("answer-failed-writes-with-offset-zero", "live", _DEFAULT, LOST),
-    Trial("rewind-consumers-on-failover", "live", _DEFAULT, "nonmonotonic-poll"),
+    Trial("rewind-consumers-on-failover", "live", _DEFAULT, REWOUND),
     Trial("drop-open-transactions-on-failover", "live", _DEFAULT, f"{SKIPPED} {LOST}", "txn"),
     Trial("forget-markers-on-failover", "live", _DEFAULT, f"G1a {SKIPPED} {LOST}", "txn"),
     Trial("keep-offsets-of-an-earlier-term", "live", _DEFAULT, "lost-commit", "offsets"),
