@@ -211,7 +211,7 @@ def _rows_with(word: bytes, column: list[bytes | None]) -> set[int]:
     if word.islower():
         data = data.lower()
     signs = [word, *_UNDECODED]
-    if data.find(b"\\") >= 0:
+    if b"\\" in data and b"\\u00" in data:  # One byte is much quicker to search for.
         signs += _ESCAPED_ASCII
     rows: set[int] = set()
     for sign in signs:
