@@ -2,12 +2,12 @@
 
 The scanner is one inlined loop, because in plain Python a function call costs as much as a record.
 It copies no whole keys or values. Most varints take one or two bytes, and their lowest bit is the
-sign (zigzag).
+sign (zigzag). Compiled, an `i64` is a machine word that may overflow, so long varints are capped.
 """
 
 from __future__ import annotations
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from partitions.errors import KafkaError
 from partitions.records.compression import decompress
@@ -21,6 +21,9 @@ from partitions.records.header import (
 from partitions.records.record import invalid, read_varint, write_varint
 from raftlog.types import Buffer
 
+if TYPE_CHECKING:
+    from mypy_extensions import i64
+
 SCANNED_BYTES_MAX = 8 * 1024 * 1024
 """A batch's records are only decompressed on the event loop if they have at most this many
 bytes."""
@@ -30,6 +33,7 @@ START_BYTES: Final = 5
 _NULL: Final = 1
 """The zigzag encoding of -1, the length of a null key or value."""
 _SMALL: Final = 2**60
+"""Varints are capped at this magnitude. A timestamp that reaches it is read again."""
 _UNFILLED: Final = "the record's content does not fill its length"
 
 
@@ -74,6 +78,11 @@ class BatchScan:
         self._end = 0
         self._needs_keys, self._keys, self._values = needs_keys, keys, values
         self._deltas = deltas
+        self._low, self._high = 1 - _SMALL, _SMALL - 1
+        """The timestamps that are in `deltas`, and not capped."""
+        if deltas is not None:
+            self._low = min(max(deltas.start, self._low), _SMALL)
+            self._high = max(min(deltas.stop - 1, self._high), -_SMALL)
         self._headers_at = self._headers_left = 0
         """Where the record `number` goes on, if a step has ended among its headers."""
 
@@ -106,39 +115,53 @@ class BatchScan:
             self.number += 1
         return count
 
-    def _scan(self, work_max: int) -> int:  # noqa: C901 - calls would double its time
-        data, end, latest, number = self.data, self._end, self.latest, self.number
-        needs_keys, keys, values, deltas = self._needs_keys, self._keys, self._values, self._deltas
-        # Compiled code compares numbers quickly only if they fit a machine word.
-        low, high = -_SMALL, _SMALL
-        if deltas is not None:
-            low, high = max(deltas.start, low), min(deltas.stop - 1, high)
+    def _scan(self, work_max: i64) -> i64:  # noqa: C901 - calls would double its time
+        data, needs_keys, keys, values = self.data, self._needs_keys, self._keys, self._values
+        number: i64 = self.number
+        end: i64 = self._end
+        count: i64 = self._count
+        data_bytes: i64 = len(data)
+        low: i64 = self._low
+        high: i64 = self._high
+        latest: i64 = -_SMALL
+        work: i64 = 0
+        at: i64
+        first: i64
+        second: i64
+        size: i64
+        delta: i64
+        offset: i64
+        length: i64
+        headers: i64
         key_start: bytes | None = None
         value_start: bytes | None = None
-        count, data_bytes, work = self._count, len(data), 0
         try:
             while number < count and work < work_max:
                 size, at = data[end], end + 1
                 if size > 0x7F:
-                    size, at = size & 0x7F | data[at] << 7, at + 1
+                    second = data[at]
+                    size, at = size & 0x7F | second << 7, at + 1
                     if size > 0x3FFF:
                         size, at = _long(data, end)
                 end = at + (size >> 1)
                 if size & 1 or end > data_bytes:
                     raise invalid(_UNFILLED)
-                delta, at = data[at + 1], at + 2
+                first = at + 1
+                delta, at = data[first], at + 2
                 if delta > 0x7F:
-                    delta, at = delta & 0x7F | data[at] << 7, at + 1
+                    second = data[at]
+                    delta, at = delta & 0x7F | second << 7, at + 1
                     if delta > 0x3FFF:
-                        delta, at = _long(data, at - 2)
+                        delta, at = _long(data, first)
                 delta = ~(delta >> 1) if delta & 1 else delta >> 1
-                if delta > latest:
+                if not low <= delta <= high:
+                    self._note_timestamp(number, read_varint(data, first)[0])
+                elif delta > latest:
                     latest = delta
-                if not low <= delta <= high and deltas is not None and delta not in deltas:
-                    self.untimely.append((number, delta))
                 offset, at = data[at], at + 1
                 if offset > 0x7F:
-                    offset, at = offset & 0x7F | data[at] << 7, at + 1
+                    second = data[at]
+                    offset, at = offset & 0x7F | second << 7, at + 1
                     if offset > 0x3FFF:
                         offset, at = _long(data, at - 2)
                 if offset != number + number and self.misnumbered < 0:
@@ -159,8 +182,8 @@ class BatchScan:
                 length, first = data[at], at + 1
                 if not length & 0x81:
                     at += 1 + (length >> 1)
-                elif not length & 1 and data[at + 1] < 0x80:
-                    at += 2 + ((length & 0x7F | data[at + 1] << 7) >> 1)
+                elif not length & 1 and (second := data[first]) < 0x80:
+                    at += 2 + ((length & 0x7F | second << 7) >> 1)
                 else:
                     at = _skip(data, at)
                 if values and length != _NULL:
@@ -171,23 +194,32 @@ class BatchScan:
                     if start != value_start:
                         self.value_starts.add(value_start := start)
                 work += 1
-                if data[at]:
-                    headers, at = read_varint(data, at)
-                    if not 0 <= headers <= end - at:
-                        raise invalid(f"it counts {headers} headers")
+                first = at
+                headers, at = data[at], at + 1
+                if headers:
+                    if headers > 0x7F:
+                        headers, at = _long(data, first)
+                    if headers & 1 or headers >> 1 > end - at:
+                        raise invalid(f"it counts {read_varint(data, first)[0]} headers")
+                    headers >>= 1
                     if work + headers > work_max:
                         self._headers_at, self._headers_left = at, headers
                         break
                     at = _skip_headers(data, at, headers)
                     work += headers
-                else:
-                    at += 1
                 if at != end:
                     raise invalid(_UNFILLED)
                 number += 1
         finally:
-            self._end, self.latest, self.number = end, latest, number
+            self._end, self.number = end, number
+            if latest > -_SMALL:
+                self.latest = max(self.latest, int(latest))
         return work
+
+    def _note_timestamp(self, number: int, delta: int) -> None:
+        self.latest = max(self.latest, delta)
+        if self._deltas is not None and delta not in self._deltas:
+            self.untimely.append((number, delta))
 
 
 def scan_records(data: bytes, count: int, *, keys: bool = False, values: bool = False) -> BatchScan:
@@ -201,25 +233,27 @@ def _malformed(number: int, reason: str) -> KafkaError:
     return invalid(f"record {number} of the batch is malformed: {reason}")
 
 
-def _long(data: bytes, at: int) -> tuple[int, int]:
-    """Read a varint of any length, and return it still zigzag-encoded, with the position after
-    it."""
-    value, at = read_varint(data, at)
-    return value << 1 if value >= 0 else ~(value << 1), at
+def _long(data: bytes, at: i64) -> tuple[i64, i64]:
+    """Read a varint of any length, and return it capped and still zigzag-encoded, with the position
+    after it."""
+    value, after = read_varint(data, at)
+    if not -_SMALL < value < _SMALL:
+        value = _SMALL if value > 0 else -_SMALL
+    return value << 1 if value >= 0 else ~(value << 1), after
 
 
-def _skip(data: bytes, at: int, least: int = -1) -> int:
+def _skip(data: bytes, at: i64, least: int = -1) -> i64:
     """Return the position after the length-prefixed byte string at `at`. The length -1 means
     null."""
-    length, at = read_varint(data, at)
+    length, after = read_varint(data, at)
     if length < least:
         raise invalid(f"a key, value or header of the record has the invalid length {length}")
-    return at + max(length, 0)
+    return after + min(max(length, 0), len(data))
 
 
-def _skip_headers(data: bytes, at: int, count: int) -> int:
+def _skip_headers(data: bytes, at: i64, count: i64) -> i64:
     for _ in range(count):
-        length = data[at]
+        length: i64 = data[at]
         at = _skip(data, at, 0) if length & 0x81 else at + 1 + (length >> 1)
         length = data[at]
         at = _skip(data, at) if length & 0x81 else at + 1 + (length >> 1)

@@ -71,3 +71,13 @@ def test_a_scan_finds_what_decoding_finds_also_in_damaged_records(seed):
         assert expected in (found, "unknown")
         verdicts.add(found is None)
     assert verdicts == {True, False}
+
+
+@pytest.mark.parametrize("delta", [2**60 - 1, 2**60, -(2**60), 2**63 - 1, -(2**63)])
+def test_timestamps_beyond_the_cap_on_varints_stay_exact(delta):
+    data = bytearray()
+    encode_record(data, Record(key=b"k"), 0, delta)
+    assert scanned(bytes(data), 1, 1) == (delta, [(0, delta)], [], -1)
+    timely = BatchScan(bytes(data), 1, deltas=range(delta, delta + 1))
+    timely.advance(1)
+    assert (timely.latest, timely.untimely) == (delta, [])
