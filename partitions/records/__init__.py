@@ -14,6 +14,7 @@ they keep their buffer alive. Timestamps are milliseconds since 1970.
     validation     checks a produced batch, and writes its offset and leader epoch
     record, batch  encode and decode single records, and whole batches
     compression    the codecs
+    expansion      estimates the size of compressed data when it is decompressed
     control        transaction markers
     scan           checks the records of a produced batch in one fast pass
     columns        reads keys and positions quickly, for compaction

@@ -7,12 +7,14 @@ is first used, because a broker that only stores and forwards batches needs none
 
 from __future__ import annotations
 
+import mmap
 import struct
 import zlib
 from collections.abc import Callable
 from enum import IntEnum
 
 from partitions.errors import ErrorCode, KafkaError
+from partitions.records.expansion import of_gzip, of_lz4, of_snappy, of_zstd
 from raftlog.types import Buffer
 
 DECOMPRESSED_BYTES_MAX = 64 * 1024 * 1024
@@ -20,8 +22,10 @@ DECOMPRESSED_BYTES_MAX = 64 * 1024 * 1024
 
 _GZIP_WINDOW_BITS = 31
 _GZIP_MEMBERS_MAX = 16
-_FIRST_GUESS_RATIO = 8
-_GUESS_BYTES_MIN = 16 * 1024
+_TINY_BYTES, _TINY_OUTPUT_BYTES = 1024, 32 * 1024
+"""Tiny zstd data first gets a small buffer, as clearing a whole block would double its time."""
+_ZEROED_BYTES_MAX = 2 * 1024 * 1024
+"""A larger buffer for output is mapped, so that only the part that is written takes memory."""
 _SNAPPY_RATIO_MAX = 32
 """A snappy block that claims to expand by more than this factor is rejected as corrupt. In valid
 data, three bytes yield at most 64 (snappy's format description, section 2.2)."""
@@ -71,6 +75,12 @@ def decompress(codec: int, data: Buffer, max_bytes: int = DECOMPRESSED_BYTES_MAX
     return _DECOMPRESSORS[codec](data, max_bytes)
 
 
+def expected_bytes(codec: int, data: Buffer, max_bytes: int) -> int:
+    """Estimate the size of `data` when decompressed, or return any number above `max_bytes` if it
+    is larger. Invalid data gives an arbitrary result."""
+    return _ESTIMATES[codec](data, max_bytes) if codec in _ESTIMATES else len(data)
+
+
 def has_linked_blocks(codec: int, data: Buffer) -> bool:
     """Return whether `data` is an LZ4 frame whose blocks refer to earlier ones, which Kafka's Java
     client cannot read."""
@@ -111,7 +121,7 @@ def _gzip_compress(data: Buffer, level: int) -> Buffer:
 def _gzip_decompress(data: Buffer, max_bytes: int) -> Buffer:
     """Decompress one or more gzip members (RFC 1952, section 2.2). Their number is limited, because
     each costs a copy of the remaining input."""
-    out = bytearray()
+    out = b""
     rest: Buffer = data
     for _ in range(_GZIP_MEMBERS_MAX):
         member = zlib.decompressobj(wbits=_GZIP_WINDOW_BITS)
@@ -149,7 +159,7 @@ def _snappy_decompress(data: Buffer, max_bytes: int) -> Buffer:
     view = memoryview(data)
     if bytes(view[: len(_XERIAL_MAGIC)]) != _XERIAL_MAGIC:
         return _snappy_block(view, max_bytes)
-    out = bytearray()
+    blocks = []
     position = _XERIAL_HEAD.size
     if position > len(view):
         raise _corrupt("snappy", "its header is cut off")
@@ -161,8 +171,9 @@ def _snappy_decompress(data: Buffer, max_bytes: int) -> Buffer:
         position = start + size
         if size < 0 or position > len(view):
             raise _corrupt("snappy", f"a block of {size} bytes does not fit")
-        out += _snappy_block(view[start:position], max_bytes - len(out))
-    return out
+        blocks.append(_snappy_block(view[start:position], max_bytes))
+        max_bytes -= len(blocks[-1])
+    return b"".join(blocks)
 
 
 def _snappy_block(block: memoryview, max_bytes: int) -> bytes:
@@ -220,13 +231,15 @@ def _zstd_compress(data: Buffer, level: int) -> Buffer:
 
 
 def _zstd_decompress(data: Buffer, max_bytes: int) -> Buffer:
-    """Decompress zstd data. The size in the frame is not trusted, so the output buffer grows until
-    it suffices or reaches `max_bytes`."""
+    """Decompress zstd data. Only tiny data, or that of several frames, may need another attempt
+    with a larger buffer."""
     import cramjam
 
-    size = min(max(len(data) * _FIRST_GUESS_RATIO, _GUESS_BYTES_MIN), max_bytes)
+    is_tiny = len(data) <= _TINY_BYTES
+    size = min(_TINY_OUTPUT_BYTES if is_tiny else of_zstd(data, max_bytes), max_bytes)
     while True:
-        out = bytearray(size)
+        is_small = size <= _ZEROED_BYTES_MAX
+        out = memoryview(bytearray(size) if is_small else mmap.mmap(-1, size, mmap.MAP_PRIVATE))
         try:
             used = cramjam.zstd.decompress_into(data, out)
         except cramjam.DecompressionError as error:
@@ -234,10 +247,9 @@ def _zstd_decompress(data: Buffer, max_bytes: int) -> Buffer:
                 raise _corrupt("zstd", error) from None
             if size == max_bytes:
                 raise _too_large("zstd", max_bytes) from None
-            size = min(size * 4, max_bytes)
-            continue
-        del out[used:]
-        return out
+            size = min(max(size * 4, of_zstd(data, max_bytes)), max_bytes)
+        else:
+            return bytes(out[:used])
 
 
 _COMPRESSORS: dict[int, Callable[[Buffer], Buffer]] = {
@@ -248,6 +260,12 @@ _LEVELLED: dict[int, Callable[[Buffer, int], Buffer]] = {
     Codec.GZIP: _gzip_compress,
     Codec.LZ4: _lz4_compress,
     Codec.ZSTD: _zstd_compress,
+}
+_ESTIMATES: dict[int, Callable[[Buffer, int], int]] = {
+    Codec.GZIP: of_gzip,
+    Codec.SNAPPY: of_snappy,
+    Codec.LZ4: of_lz4,
+    Codec.ZSTD: of_zstd,
 }
 _DECOMPRESSORS: dict[int, Callable[[Buffer, int], Buffer]] = {
     Codec.NONE: _bounded_identity,

@@ -15,7 +15,12 @@ from partitions.api.data.recompression import EXPANDED_BYTES_MAX
 from partitions.delays.batches import check_times
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import BatchHeader, encode_batch, parse_header, set_create_time
-from partitions.records.compression import DECOMPRESSED_BYTES_MAX, decompress, has_linked_blocks
+from partitions.records.compression import (
+    DECOMPRESSED_BYTES_MAX,
+    decompress,
+    expected_bytes,
+    has_linked_blocks,
+)
 from partitions.records.header import APPEND_TIME, HEADER_BYTES, NO_TIMESTAMP
 from partitions.records.record import invalid
 from partitions.records.scan import (
@@ -29,6 +34,9 @@ from raftlog.thresholds import threshold
 
 STEP_WORK = threshold(20_000, tiny=(1, 3))
 """One step of the event loop scans about this many records and headers for a request."""
+LOOP_BYTES_MAX = threshold(256 * 1024, tiny=(300,))
+"""A batch that is expected to decompress to more than this is decompressed on a thread, so that it
+does not delay other clients. For less, the way to the thread and back costs too large a share."""
 RECORDS_MAX = 100_000
 """The most records of a batch that cannot be checked in steps."""
 LARGE_BYTES_MAX = 128 * 1024 * 1024
@@ -214,7 +222,8 @@ class RecordChecks:
     ) -> BatchScan:
         if self.scanned is not None and self.scanned.config == config:
             return self.scanned.result()
-        if header.records_count <= STEP_WORK:
+        expanded = expected_bytes(header.codec, body, LOOP_BYTES_MAX) if header.codec else 0
+        if header.records_count <= STEP_WORK and expanded <= LOOP_BYTES_MAX:
             try:
                 data = self._decompressed(body, header, SCANNED_BYTES_MAX)
             except KafkaError as error:

@@ -142,3 +142,13 @@ def test_a_topic_that_validates_schemas_limits_the_records_of_a_batch(monkeypatc
     broker = Broker({"confluent.value.schema.validation": "true"})
     broker.send(batch(11), batch(10))
     assert broker.codes() == [ErrorCode.MESSAGE_TOO_LARGE, 0]
+
+
+@pytest.mark.parametrize("size", [2 * record_checks.LOOP_BYTES_MAX, SCANNED_BYTES_MAX + 1])
+@pytest.mark.parametrize("codec", [Codec.GZIP, Codec.LZ4, Codec.ZSTD])
+def test_a_slow_batch_is_decompressed_once_and_not_on_the_event_loop(monkeypatch, codec, size):
+    broker, calls, decompress = Broker(), [], record_checks.decompress
+    monkeypatch.setattr(record_checks, "decompress", lambda *a: calls.append(1) or decompress(*a))
+    broker.send(batch(1, codec, value=bytes(size)))
+    assert (calls, broker.stored) == ([], [])
+    assert (broker.codes(), calls, broker.stored) == ([0], [1], [1])

@@ -8,7 +8,7 @@ import pytest
 
 from metadata.settings.tiering import ENABLE, URL
 from partitions import wire
-from partitions.api.data import fetch_plan, recompression
+from partitions.api.data import fetch_plan, recompression, record_checks
 from partitions.api.share_groups import fetch as share_fetch
 from partitions.client import (
     CoordinatorDestination,
@@ -68,7 +68,7 @@ THRESHOLDS = sorted(
         request_budget.READ_BYTES,
         request_budget.ORDINARY_BYTES,
         encoding._COPIED_RECORDS_BYTES,
-        codecs._GUESS_BYTES_MIN,
+        record_checks.LOOP_BYTES_MAX,
         codecs._XERIAL_BLOCK_BYTES,
         recompression.EXPANDED_BYTES_MAX,
         SCANNED_BYTES_MAX,
