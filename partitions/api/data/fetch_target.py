@@ -69,8 +69,11 @@ class FetchTarget:
         return (
             replica is not None
             and sent is not None
-            and readable_end(replica, isolation) <= self.offset <= replica.end_offset
             and replica.high_watermark == sent[0]
+            and (
+                self.offset == sent[0]
+                or readable_end(replica, isolation) <= self.offset <= replica.end_offset
+            )
             and replica.last_stable_offset == sent[1]
             and replica.log_start_offset == sent[2]
             and self.last_epoch == NO_EPOCH
