@@ -14,10 +14,9 @@ from cli.copying import running
 from cli.copying.store import BrokersStore, StoreAccess
 from metadata.input.dates import iso
 from partitions.client import Address, Client, ClientError, imports
-from partitions.copy.cluster.target import RECHECK_S
 from partitions.copy.comparison import CopyVerdict
 from partitions.copy.copier import CopyCycle
-from partitions.copy.mirror.following import Mirror, NothingToMirror
+from partitions.copy.mirror.following import REST_S, Mirror, NothingToMirror
 from partitions.copy.mirror.promotion import QUIET_S, Promotion, PromotionOutcome
 from partitions.copy.mirror.status import MirrorStatus, status
 from partitions.copy.model import CopyError, TopicSelection
@@ -105,7 +104,7 @@ async def follow(
             """Report the result of one round of mirroring, or its error, to the user.
 
             A notice that keeps recurring is shown only once. That includes notices that only come
-            up at the mirror's periodic check of the target cluster (every RECHECK_S seconds).
+            up at the mirror's periodic check of the target cluster (at least every REST_S seconds).
             """
             notices = [f"trying again: {done}"]
             if isinstance(done, CopyCycle):
@@ -116,7 +115,7 @@ async def follow(
             for text in [each for each in dict.fromkeys(notices) if each not in told]:
                 on_notice(text)
             told.update(dict.fromkeys(notices, now_s))
-            for text in [each for each, seen_s in told.items() if seen_s < now_s - 3 * RECHECK_S]:
+            for text in [each for each, seen_s in told.items() if seen_s < now_s - 3 * REST_S]:
                 del told[text]
 
         async def copy() -> None:

@@ -221,12 +221,18 @@ class Copier:
         while True:
             began_s = self._network.now_s()
             try:
-                on_cycle(await self.cycle())
+                on_cycle(await self._next_cycle())
             except (ClientError, CopyUnavailable) as error:
                 if isinstance(error, ClientError) and not (error.retriable or error.unknown):
                     raise
                 on_cycle(error)
-            await self._network.sleep(max(PAUSE_S, began_s + interval_s - self._network.now_s()))
+            await self._pause(max(PAUSE_S, began_s + interval_s - self._network.now_s()))
+
+    async def _next_cycle(self) -> CopyCycle:
+        return await self.cycle()
+
+    async def _pause(self, seconds: float) -> None:
+        await self._network.sleep(seconds)
 
     async def cycle(self) -> CopyCycle:
         """Copy everything that the source has now. Raises ClientError and CopyError."""

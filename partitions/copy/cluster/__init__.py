@@ -2,6 +2,7 @@
 
 source, target  read and write the records
 describing      reads everything else: topics, settings, groups, ACLs, quotas and users
+offset_watch    finds out cheaply whether any partition's offsets have moved
 unauthorized    tells whether ACLs hide something that a command was asked for
 current_broker  chooses the broker that is read, and doubts one that may be out of date
 creating        creates the copies of topics, many in each request

@@ -140,7 +140,7 @@ async def describe_cluster(
             return not wanted.excludes(name)
         return wanted(name)
 
-    listed = _topics_of(before, lambda name: name != registry and is_chosen(name))
+    listed = topics_of(before, lambda name: name != registry and is_chosen(name))
     phase.total = len(listed)
     entries = await _topic_settings(client, listed, phase)
     phase.begin(f"reading the offsets of the {role}'s {len(listed):,} topics")
@@ -151,7 +151,7 @@ async def describe_cluster(
     spans = await _spans(client, listed, partial(settle, watermarks) if settle else None)
     positions = await _with_later_lags(client, positions, watermarks)
     after = await all_metadata(client)
-    schemas = _topics_of(after, lambda name: name == registry and is_chosen(name))
+    schemas = topics_of(after, lambda name: name == registry and is_chosen(name))
     spans |= await _spans(client, schemas)
     entries |= await _topic_settings(client, schemas)
     # Offsets are requested by topic name. If a topic's id has changed meanwhile, they may belong to
@@ -163,10 +163,10 @@ async def describe_cluster(
         cluster_id=after.cluster_id or "unknown",
         taken_ms=taken_ms,
         topics=await delay_topics.with_states(client, topics, states, ids),
-        groups=_groups_in(positions, watermarks, topics),
+        groups=groups_in(positions, watermarks, topics),
         omitted=denied,
         denied=denied,
-        left_out=list(_topics_of(after, lambda name: not is_chosen(name))),
+        left_out=list(topics_of(after, lambda name: not is_chosen(name))),
         unreadable=[name for name in listed if name not in entries],
         missing_groups=missing,
         registry=registry,
@@ -279,14 +279,15 @@ def topics_in(acls: Iterable[AclBinding]) -> set[str]:
 
 async def describe_topics(client: Client, wanted: Callable[[str], bool]) -> list[SourceTopic]:
     """Describe only the settings and offset ranges of the topics that `wanted` selects."""
-    listed = _topics_of(await latest_metadata(client), wanted)
+    listed = topics_of(await latest_metadata(client), wanted)
     entries, spans = await _topic_settings(client, listed), await _spans(client, listed)
     return [_topic(listed[n], entries[n], spans, {}) for n in listed if entries.get(n)]
 
 
-def _topics_of(
+def topics_of(
     metadata: wire.metadata.MetadataResponse, wanted: Callable[[str], bool]
 ) -> dict[str, Listed]:
+    """Return the topics that can be copied and that `wanted` selects, by name."""
     found = {
         topic.name: topic
         for topic in metadata.topics
@@ -443,6 +444,8 @@ async def cluster_settings(client: Client) -> dict[str, str | None]:
 
 _Positions = dict[tuple[str, bool], dict[TopicPartition, progress.GroupPosition]]
 """Maps (group name, whether it is a share group) to the group's position in each partition."""
+_Listing = tuple[wire.metadata.MetadataResponse, list[descriptions.ListedGroupSummary], bool]
+"""The cluster's metadata, the groups that are listed after it, and whether those are all."""
 
 
 class GroupPositions(NamedTuple):
@@ -475,6 +478,7 @@ async def group_positions(
     broker: CurrentBroker | None = None,
     saved: Iterable[CopiedGroup] = (),
     waits: bool = True,
+    listing: _Listing | None = None,
     phase: Phase | None = None,
 ) -> GroupPositions:
     """Read the offsets of all groups whose coordinators answer, as `positions_by_name` does. With
@@ -487,7 +491,9 @@ async def group_positions(
     broker = broker or CurrentBroker(client)
     client = broker.client
     brief = client.retrying_briefly(BRIEF_RETRY_S)
-    before, listed, is_complete = await _listed_groups(broker, client if waits else brief)
+    before, listed, is_complete = listing or await _listed_groups(
+        broker, client if waits else brief
+    )
     seen = {group.name: group.is_share for group in known if group.offsets}
     seen |= {each.group: each.type == descriptions.GroupProtocol.SHARE for each in listed}
     kinds = {group.name: group.is_share for group in saved if group.offsets} | seen
@@ -576,11 +582,8 @@ async def _start_offsets(
     }
 
 
-async def _listed_groups(
-    broker: CurrentBroker, retrying: Client
-) -> tuple[wire.metadata.MetadataResponse, list[descriptions.ListedGroupSummary], bool]:
-    """Return the cluster's metadata, the groups that are listed after it, and whether those are
-    all. The coordinators have the timeout of `retrying`, and a doubt has as long to end.
+async def _listed_groups(broker: CurrentBroker, retrying: Client) -> _Listing:
+    """List the groups. The coordinators have the timeout of `retrying`, and a doubt has as long.
 
     A cluster that does not even tell its metadata is not waited for again.
     """
@@ -680,9 +683,10 @@ async def _with_later_lags(
     return positions | results(await client.gather({(n, True): read_again(n) for n in doubtful}))
 
 
-def _groups_in(
+def groups_in(
     positions: _Positions, watermarks: Mapping[TopicPartition, int], topics: Sequence[SourceTopic]
 ) -> list[CopiedGroup]:
+    """Return the groups that have offsets in `topics`, with those offsets."""
     by_name, groups = {topic.name: topic for topic in topics}, {}
     for (name, is_share), own in positions.items():
         committed = []

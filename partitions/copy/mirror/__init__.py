@@ -6,6 +6,7 @@ if it was stopped. `cluster.journal` records everything else that mirrors have w
 only changes what it wrote itself, and nothing that affects a promoted topic.
 
     following       runs the mirror
+    quiet           finds out cheaply that a cycle would have nothing to do
     groups          makes group offsets follow the source
     topic_settings  makes topic settings follow the source
     tombstones      keeps deleted keys from coming back in compacted topics

@@ -36,6 +36,7 @@ from partitions.copy.copier import Copier, CopyCycle, PartitionCopyTask, may_lac
 from partitions.copy.entries import of_description
 from partitions.copy.mirror import promoted, resuming
 from partitions.copy.mirror.groups import GroupFollower
+from partitions.copy.mirror.quiet import QuietCheck
 from partitions.copy.mirror.status import is_purged
 from partitions.copy.mirror.tombstones import Doubts
 from partitions.copy.mirror.topic_settings import TopicSettings
@@ -61,6 +62,8 @@ from partitions.internal_topics import INTERNAL_TOPICS
 STALE_MS: Final = 5000
 """If a round of mirroring takes longer than this, it rereads the source's ACLs and users before it
 writes them, so that a revoked one does not come back."""
+REST_S: Final = 30.0
+"""While nothing changes, a running mirror replaces its cycles with a `QuietCheck` for this long."""
 
 
 class NothingToMirror(Exists):
@@ -526,6 +529,52 @@ class Mirror(Copier):
             phase=phase,
         )
         self._clients = source, target
+        self._quiet = QuietCheck(source, target)
+        self._idle: CopyCycle | None = None
+        """The last cycle, if it had nothing to do, and nothing has changed since."""
+        self._rests_until_s = 0.0
+
+    async def _next_cycle(self) -> CopyCycle:
+        """Run a cycle, unless it would find the same as the last, and again have nothing to do."""
+        idle, self._idle = self._idle, None
+        now_s, now_ms = self._network.now_s(), self._network.wall_ms()
+        if (
+            idle
+            and now_s < self._rests_until_s
+            and await self._quiet.is_unchanged(idle.description)
+        ):
+            if self.progress.current_ms == idle.description.taken_ms:
+                self.progress.current_ms = now_ms
+            self.progress.cycles += 1
+            self._idle = idle._replace(description=replace(idle.description, taken_ms=now_ms))
+            return self._idle
+        done = await self.cycle()
+        if self._was_idle(done):
+            # Only a cycle notes that a partition is up to date, which shows that it has missed no
+            # tombstones.
+            kept_s = [ms / 1000 for t in done.description.topics if (ms := t.tombstones_ms)]
+            rest_s = min([REST_S, *[each / 10 for each in kept_s]])
+            self._idle, self._rests_until_s = done, now_s + rest_s
+        return done
+
+    def _was_idle(self, done: CopyCycle) -> bool:
+        """Return whether the cycle has copied nothing, and left nothing to try again."""
+        return (
+            done.is_finished
+            and not (done.bytes or done.purges or self._postponed or self.target.state.refusals)
+            and all(fault.kind is not CopyFaultKind.UNAVAILABLE for fault in done.faults)
+        )
+
+    async def _pause(self, seconds: float) -> None:
+        """Wait for the next cycle. An idle mirror also checks halfway, which makes up for the time
+        from a check that finds a change until a cycle has read it."""
+        until_s = self._network.now_s() + seconds
+        if self._idle and until_s < self._rests_until_s:
+            await self._network.sleep(seconds / 2)
+            if not await self._quiet.has_same_data(self._idle.description):
+                self._idle = None
+                return
+        await self._network.sleep(max(0, until_s - self._network.now_s()))
 
     async def _copy(
         self,
