@@ -23,7 +23,7 @@ from metadata.cluster.image import EMPTY_IMAGE, apply_records
 from metadata.cluster.reconciling.moves import may_delete_copy
 from metadata.cluster.reconciling.situation import LedPartition
 from metadata.quorum.visibility import TopicVisibility
-from metadata.store import membership
+from metadata.store import member_checks
 from metadata.syncobj.syncobj import SyncObj
 from partitions.api.discovery.leader_guesses import LeaderGuesses
 from partitions.ops import clocks, outages
@@ -78,7 +78,7 @@ def image_with(up, nodes=NODES):
 def accepts(function, *arguments):
     try:
         function(*arguments)
-    except (MetadataError, membership.Unavailable, Violation):
+    except (MetadataError, member_checks.Unavailable, Violation):
         return False
     return True
 
@@ -165,7 +165,7 @@ def a_new_topic_waits_for_its_leader(up):
 @rule
 def a_fifth_member_leaves_the_store(up):
     members = [Stub(address=node, votes=True, reachable=node in up) for node in (*NODES, 5)]
-    return accepts(membership.check_removal, members, members[-1])
+    return accepts(member_checks.check_removal, members, members[-1])
 
 
 @rule
