@@ -17,7 +17,7 @@ import trio
 
 import raftlog
 from metadata.host.opening import open_store
-from metadata.store.values import StoreLimits
+from metadata.store.member import StoreLimits
 from raftlog.wal.wal import Wal
 
 SMALL_FILES = StoreLimits(quota_bytes=16 << 20)

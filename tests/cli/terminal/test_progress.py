@@ -91,6 +91,9 @@ class Unanswered:
     def __len__(self) -> int:
         return 1
 
+    def produce(self, *record: object) -> None:
+        raise AssertionError("the test has no record to send")
+
     def flush(self, limit_s: float) -> int:
         self.flushes.append(limit_s)
         if len(self.flushes) == 1:
