@@ -264,6 +264,11 @@ def site(tmp_path: Path):
         yield made
 
 
+def names_failed_login(site: Site, program: str) -> bool:
+    """Our own client names the broker at this place, and librdkafka in its reason."""
+    return bool(re.search(r"the login (at \S+ )?has failed", site.said(program)))
+
+
 def change_passwords(site: Site, password: str, *, files_first: bool) -> None:
     """Let each program have its password refused, before it gets one that works."""
 
@@ -289,7 +294,7 @@ def change_passwords(site: Site, password: str, *, files_first: bool) -> None:
     if files_first:
         site.all_handle(f"before-{password}")
     else:
-        site.until("consume", lambda: all("login has failed" in site.said(c) for c in CONSUMERS))
+        site.until("consume", lambda: all(names_failed_login(site, c) for c in CONSUMERS))
     # The broker closes the connections of the old password, and so may swallow one refusal.
     # The mirror may have tried only one of its two brokers so far.
     for user in OWN:
@@ -348,9 +353,7 @@ def test_produce_and_consume_name_a_refused_login(tmp_path: Path, refused: str) 
         else:
             site.write("clients.pem", trustme.CA().cert_pem.bytes())
             site.source.restart()
-        site.until(
-            "the refusals", lambda: all("login has failed" in site.said(p) for p in site.programs)
-        )
+        site.until("the refusals", lambda: all(names_failed_login(site, p) for p in site.programs))
         producer.communicate(b"after\n", PATIENCE_S)
         said = site.said("producer")
         assert producer.returncode == ExitCode.FAILED, said
