@@ -13,7 +13,7 @@ from jepsen.checkers.linearization_search import (
     STEPS_EACH,
     LinearizationSearch,
     SearchOperation,
-    tasks,
+    operations_by_key,
 )
 from jepsen.checkers.models import UNKNOWN, Model
 from jepsen.checkers.verdict import Verdict, collected
@@ -37,7 +37,7 @@ def judge(
     """
     found = {
         key: LinearizationSearch(some, model)
-        for key, some in tasks(history, model, keyed=keyed).items()
+        for key, some in operations_by_key(history, model, keyed=keyed).items()
     }
     quick = steps_max // 10  # enough for most keys; after an anomaly, skip the hard ones
     _decide(found.values(), quick)
@@ -49,7 +49,7 @@ def judge(
         if search.valid is False
     )
     undecided = [key for key, search in found.items() if search.valid is None]
-    operations = sum(len(search.ended) for search in found.values())
+    operations = sum(len(search.completed) for search in found.values())
     figures = {
         "operations": operations,
         "keys": len(found),
@@ -68,11 +68,11 @@ def _decide(searches: Iterable[LinearizationSearch], steps: int) -> None:
     `steps` calls of the model. Short histories go first, and leave what they do not use to the
     longer ones."""
     left = [search for search in searches if search.valid is None]
-    left.sort(key=lambda search: len(search.ended))
+    left.sort(key=lambda search: len(search.completed))
     for number, search in enumerate(left):
         before, share = search.steps, steps // (len(left) - number)
         search.run(share)
-        earned = STEPS_EACH * len(search.ended) if search.valid else 0
+        earned = STEPS_EACH * len(search.completed) if search.valid else 0
         steps -= min(max(search.steps - before - earned, 0), share)
 
 
@@ -88,7 +88,7 @@ def explain(search: LinearizationSearch) -> str:
         f"{left[0]} at {time:.6f} s is not linearizable: after the operations completed before it, "
         f"the state is {states}. "
         f"The longest order has {len(order)} operations{again} and results in "
-        f"{search.farthest[0]!r}. "
+        f"{search.farthest.state!r}. "
         f"It ends with: {', '.join(_some(list(map(_name, order[: SHOWN + 1])))[::-1]) or 'none'}. "
         f"It cannot continue with: {', '.join(_some(left))}"
     )

@@ -1,44 +1,56 @@
 """Searches for a linearization: an order in which one client could have executed all operations.
 
-This is the algorithm of Wing and Gong: try the operations that began before any remaining one
-completed, continue from the next state, and backtrack. With Lowe's cache, each combination of
-executed operations and state is visited only once. Three rules speed it up:
+An order is a linearization if all of these hold:
 
-- A read that is possible now is executed now.
-- Among positions that only differ in operations with unknown outcomes, those with more of them are
-  dropped.
-- An operation with an unknown outcome must be observed before it is overwritten.
+- It has every completed operation, and any of those with an unknown outcome.
+- An operation comes after all that completed before it began.
+- The model accepts each operation in turn, with its result.
 
-The problem is NP-complete, so the number of steps is limited. Progress earns further ones, so that
-a long history is no harder than a short one.
+The search is that of Wing and Gong: try the operations that began before any remaining one
+completed, continue from the next state, and backtrack. To execute an operation with an unknown
+outcome is to *guess* that it took effect. These rules prune the search, and lose no linearization:
+
+1. A read that is possible now is executed now. It changes nothing, so waiting gains nothing.
+2. A position is skipped if the same completed operations have led to the same state before, with
+   the same guesses (Lowe's cache) or a subset of them. That visit had every choice that this has.
+3. A guess must change the state, and is not overwritten at once. The order would do without it.
+4. Identical operations with unknown outcomes are guessed in the order of their invocations. It
+   does not matter which of them took effect.
+
+A *relaxed* search comes first, in which an operation may be guessed more than once. It is quick,
+because positions do not differ in their guesses. If it finds no order, there is none. If it finds
+one without a repeat, that is a linearization. Otherwise the exact search decides.
+
+The problem is NP-complete, so the number of steps is limited. A step is one call of the model.
+Progress earns further ones, so that a long history is no harder than a short one.
 """
 
 from __future__ import annotations
 
 from bisect import bisect
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
+from dataclasses import dataclass
 from math import inf
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from jepsen.checkers.models import IMPOSSIBLE, UNKNOWN, Model, State
-from jepsen.histories.operation import FAIL, OK, Op, new, spans
+from jepsen.histories.operation import FAIL, OK, Op, spans
 
 STEPS_EACH: Final = 20
-"""The search for a linearization may call the model only a limited number of times. Each operation
-that it manages to linearize raises that limit by this many calls, so that long histories do not
-exhaust it."""
+"""Each completed operation that the search has put in order raises its limit by this many steps."""
 SKIPS_A_STEP: Final = 16
-"""Scanning this many operations without calling the model counts as one step toward the search's
-limit on work."""
+"""Scanning this many operations without calling the model counts as one step."""
 
 
-class SearchOperation(NamedTuple):
-    """An operation that took effect, or may have, with its positions in the history."""
+@dataclass(slots=True, eq=False)
+class SearchOperation:
+    """An operation that took effect, or may have, with its lines in the history."""
 
     f: str
     argument: State
     result: State
+    """`UNKNOWN` if the outcome is unknown."""
     begun: int
     ended: float
     """Infinity if the outcome is unknown."""
@@ -48,7 +60,277 @@ class SearchOperation(NamedTuple):
     argument."""
 
 
-def tasks(
+@dataclass(slots=True, eq=False, repr=False)
+class Position:
+    """A point of the search: the operations that are executed, and the state that they lead to.
+
+    Completed operations are numbered in the order of their completions. For example, if 0, 1 and 3
+    are executed, `first_pending` is 2 and `executed_ahead` is 0b10.
+    """
+
+    state: State
+    first_pending: int
+    """The number of the first completed operation that is not executed."""
+    executed_ahead: int
+    """Bit n is set if operation `first_pending + n` is executed."""
+    guessed: int
+    """A bit for each executed operation with an unknown outcome. It stays 0 in a relaxed search."""
+    ends_with_guess: bool
+    last: SearchOperation | None
+    """The operation that led here from `previous`. Both are None at the start."""
+    previous: Position | None
+
+    def after(self, bit: int, operation: SearchOperation, state: State) -> Position:
+        """Return the position after a completed operation, which has `bit` in `executed_ahead`."""
+        first_pending = self.first_pending
+        ahead = self.executed_ahead | bit
+        if ahead == 1:  # the usual case, for speed
+            first_pending += 1
+            ahead = 0
+        elif bit == 1:
+            trailing_ones = (~ahead & (ahead + 1)).bit_length() - 1
+            first_pending += trailing_ones
+            ahead >>= trailing_ones
+        return Position(state, first_pending, ahead, self.guessed, False, operation, self)
+
+
+@dataclass(slots=True)
+class _IdenticalOperations:
+    """Operations with unknown outcomes that have the same name and argument."""
+
+    operations: list[SearchOperation]
+    """In the order of their invocations."""
+    first_bit: int
+    """The first operation's bit in `Position.guessed`. The others have the next higher ones."""
+    mask: int
+    """The bits of all of them."""
+
+
+class LinearizationSearch:
+    """Searches for a linearization of the operations on one object, such as a register.
+
+    If `run` finds that there is none, `farthest`, `order`, `misfits` and `states` tell why.
+    """
+
+    def __init__(self, operations: list[SearchOperation], model: Model) -> None:
+        """`operations` are in the order of their completions."""
+        self.model = model
+        self.valid: bool | None = None
+        self.steps = 0
+        self.completed = [operation for operation in operations if operation.result is not UNKNOWN]
+        self._unknown = _group_unknown_outcomes(operations)
+        self._start = Position(model.initial, 0, 0, 0, False, None, None)
+        self.farthest = self._start
+        """The position with the highest `first_pending`, and then the most operations ahead."""
+        self._visits: dict[tuple[int, int, State], tuple[int, ...]] = {}
+        """For each `first_pending`, `executed_ahead` and `state`, the `guessed` of its visits."""
+        self._candidates: list[list[int]] = []
+        """Item n has the numbers of the operations that real time allows next while `first_pending`
+        is n: n itself, and the later ones that began before n completed. It grows as needed."""
+        self._new_candidates: dict[int, list[int]] = {}
+        """For each n, the later operations that began between the completions of n - 1 and n."""
+
+    def run(self, steps: int) -> None:
+        """Search with about `steps` calls of the model. Set `valid` to whether there is a
+        linearization, or to None if the steps run out."""
+        self._candidates = []
+        self._new_candidates = _new_candidates(self.completed)
+        self.valid = self._decide(steps)
+        if self.valid is not False:
+            # There is nothing to explain, and the searches of other keys need the memory.
+            self.farthest = self._start
+            self._visits = {}
+            self._candidates = []
+            self._new_candidates = {}
+
+    def order(self) -> list[SearchOperation]:
+        """Return the operations that lead to `farthest`, with the last one first."""
+        operations = []
+        position: Position | None = self.farthest
+        while position is not None and position.last is not None:
+            operations.append(position.last)
+            position = position.previous
+        return operations
+
+    def misfits(self) -> list[SearchOperation]:
+        """Return the completed operations that real time allows after `farthest`, but whose results
+        the model rejects there."""
+        first_pending = self.farthest.first_pending
+        return [
+            self.completed[number]
+            for number in self._candidates[first_pending]
+            if not self.farthest.executed_ahead & (1 << (number - first_pending))
+        ]
+
+    def states(self) -> set[State]:
+        """Return all states that the object can have where the search got stuck."""
+        stuck_at = self.farthest.first_pending
+        return {state for first_pending, _, state in self._visits if first_pending == stuck_at}
+
+    def _decide(self, steps: int) -> bool | None:
+        steps_max = self.steps + steps
+        # Unless the model is finite, repeated guesses could lead to new states for ever.
+        if self._unknown and self.model.finite:
+            valid = self._search(steps_max - steps // 2, is_relaxed=True)
+            if valid is False:
+                return False
+            if valid and not self._repeats_a_guess():
+                return True
+            # The exact search gets half of the steps, even if the relaxed one has earned more.
+            steps_max = max(steps_max, self.steps + steps // 2)
+        return self._search(steps_max, is_relaxed=False)
+
+    def _repeats_a_guess(self) -> bool:
+        guesses = [operation for operation in self.order() if operation.result is UNKNOWN]
+        return len(set(guesses)) < len(guesses)
+
+    def _search(self, steps_max: int, *, is_relaxed: bool) -> bool | None:
+        """Search depth first. Return whether there is an order, or None if the steps run out."""
+        self._visits = {}
+        self.farthest = self._start
+        farthest_pending = 0
+        most_ahead = 0
+        operation_count = len(self.completed)
+        stack = [self._start]
+        while stack:
+            position = stack.pop()
+            first_pending = position.first_pending
+            if first_pending > farthest_pending or (
+                first_pending == farthest_pending
+                and position.executed_ahead.bit_count() > most_ahead
+            ):
+                self.farthest = position
+                farthest_pending = first_pending
+                most_ahead = position.executed_ahead.bit_count()
+            if first_pending == operation_count:
+                return True
+            if self.steps > steps_max + STEPS_EACH * farthest_pending:
+                return None
+            key = first_pending, position.executed_ahead, position.state
+            visits = self._visits.get(key)
+            if visits is None:
+                self._visits[key] = (position.guessed,)
+            elif self._is_redundant(position, visits):
+                continue  # rule 2
+            else:
+                self._visits[key] = (*visits, position.guessed)
+            if first_pending >= len(self._candidates):
+                self._extend_candidates(first_pending)
+            self._push_successors(position, stack, is_relaxed)
+        return False
+
+    def _is_redundant(self, position: Position, visits: tuple[int, ...]) -> bool:
+        """Return whether one of the earlier `visits` made no guess that `position` has not made."""
+        self.steps += len(visits) // SKIPS_A_STEP
+        not_guessed = ~position.guessed
+        for guessed in visits:  # noqa: SIM110 - a generator is slower
+            if not guessed & not_guessed:
+                return True
+        return False
+
+    def _extend_candidates(self, first_pending: int) -> None:
+        number = len(self._candidates)
+        while number <= first_pending:
+            # The previous item, without its own operation, which is executed by now.
+            candidates = self._candidates[-1][1:] if number else []
+            if not candidates:
+                candidates = [number]
+            elif candidates[0] != number:
+                candidates.insert(0, number)
+            if number in self._new_candidates:
+                candidates += self._new_candidates[number]
+                candidates.sort()
+            self._candidates.append(candidates)
+            self.steps += len(candidates) // SKIPS_A_STEP
+            number += 1
+
+    def _push_successors(self, position: Position, stack: list[Position], is_relaxed: bool) -> None:
+        """Push the positions that one more operation leads to, with the most promising on top:
+        completed operations in the order of their completions, and guesses below them."""
+        model = self.model
+        state = position.state
+        first_pending = position.first_pending
+        changes = []
+        for number in self._candidates[first_pending]:
+            bit = 1 << (number - first_pending)
+            if position.executed_ahead & bit:
+                continue
+            operation = self.completed[number]
+            if operation.f in model.reads:
+                self.steps += 1
+                after = model.step(state, operation.f, operation.argument, operation.result)
+                if after is not IMPOSSIBLE:
+                    stack.append(position.after(bit, operation, state))
+                    return  # rule 1
+            elif not (position.ends_with_guess and operation.f in model.overwrites):  # rule 3
+                changes.append((bit, operation))
+        if self._unknown:
+            self._push_guesses(position, stack, is_relaxed)
+        while changes:
+            bit, operation = changes.pop()
+            self.steps += 1
+            after = model.step(state, operation.f, operation.argument, operation.result)
+            if after is not IMPOSSIBLE:
+                stack.append(position.after(bit, operation, after))
+
+    def _push_guesses(self, position: Position, stack: list[Position], is_relaxed: bool) -> None:
+        model = self.model
+        first_pending = position.first_pending
+        ahead = position.executed_ahead
+        next_completion = self.completed[first_pending].ended
+        for scanned, identical in enumerate(self._unknown, 1):
+            operations = identical.operations
+            if operations[0].begun > next_completion:
+                return  # The remaining groups began even later.
+            used = (position.guessed & identical.mask).bit_count()
+            operation = operations[used] if used < len(operations) else None  # rule 4
+            if (
+                operation is None
+                or operation.begun > next_completion
+                or (position.ends_with_guess and operation.f in model.overwrites)  # rule 3
+            ):
+                if scanned % SKIPS_A_STEP == 0:
+                    self.steps += 1
+                continue
+            self.steps += 1
+            after = model.step(position.state, operation.f, operation.argument, UNKNOWN)
+            if after is not IMPOSSIBLE and after != position.state:  # rule 3
+                guessed = 0 if is_relaxed else position.guessed | (identical.first_bit << used)
+                guess = Position(after, first_pending, ahead, guessed, True, operation, position)
+                stack.append(guess)
+
+
+def _new_candidates(completed: list[SearchOperation]) -> dict[int, list[int]]:
+    completions = [operation.ended for operation in completed]
+    new_candidates: dict[int, list[int]] = {}
+    previous_completion: float = 0
+    for number, operation in enumerate(completed):
+        if operation.begun < previous_completion:
+            completed_before = bisect(completions, operation.begun)
+            new_candidates.setdefault(completed_before, []).append(number)
+        previous_completion = operation.ended
+    return new_candidates
+
+
+def _group_unknown_outcomes(operations: list[SearchOperation]) -> list[_IdenticalOperations]:
+    """Group the operations with unknown outcomes, in the order of each group's first invocation."""
+    unknown = [operation for operation in operations if operation.result is UNKNOWN]
+    if not unknown:
+        return []
+    unknown.sort(key=lambda operation: operation.begun)
+    by_request: dict[tuple[str, State], list[SearchOperation]] = {}
+    for operation in unknown:
+        by_request.setdefault((operation.f, operation.argument), []).append(operation)
+    groups = []
+    first_bit = 1
+    for identical in by_request.values():
+        next_first_bit = first_bit << len(identical)
+        groups.append(_IdenticalOperations(identical, first_bit, mask=next_first_bit - first_bit))
+        first_bit = next_first_bit
+    return groups
+
+
+def operations_by_key(
     history: Iterable[Op], model: Model, *, keyed: bool = False
 ) -> dict[Any, list[SearchOperation]]:
     """Group a history's operations by key, in the order of their completions.
@@ -56,237 +338,28 @@ def tasks(
     Failed operations and reads with unknown outcomes are left out. If `keyed`, values are
     `[key, value]`, as with `jepsen.independent`; otherwise the key is None.
     """
-    found: defaultdict[Any, list[SearchOperation]] = defaultdict(list)
+    by_key: defaultdict[Any, list[SearchOperation]] = defaultdict(list)
     key = None
     for _, begun, ended, invoke, end in spans(history):
-        f, argument = invoke.f, invoke.value
+        f = invoke.f
+        argument = invoke.value
         result = None if end is None else end.value
         if keyed:
-            key, argument, result = argument[0], argument[1], None if result is None else result[1]
-        own, value = found[key], argument if result is None else result
+            key = argument[0]
+            argument = argument[1]
+            result = None if result is None else result[1]
+        operations = by_key[key]  # A key counts even if all its operations are left out.
+        shown = argument if result is None else result
         if type(argument) is list:
             argument = _hashable(argument)
         if end is not None and end.type == OK:
-            result = _hashable(result) if type(result) is list else result
-            own.append(new(SearchOperation, (f, argument, result, begun, ended, invoke, value)))
+            if type(result) is list:
+                result = _hashable(result)
+            operations.append(SearchOperation(f, argument, result, begun, ended, invoke, shown))
         elif (end is None or end.type != FAIL) and f not in model.reads:
-            own.append(SearchOperation(f, argument, UNKNOWN, begun, inf, invoke, value))
-    return found
+            operations.append(SearchOperation(f, argument, UNKNOWN, begun, inf, invoke, shown))
+    return by_key
 
 
 def _hashable(values: list[Any]) -> State:
-    return tuple([_hashable(each) if type(each) is list else each for each in values])
-
-
-Position = tuple[State, int, int, int, bool, SearchOperation | None, Any]
-"""A position is one state of the search. It is a plain tuple, for speed:
-
-- the state of the object;
-- `first`, the index of the first operation not executed yet, in the order of completions;
-- `ahead`, a bit for each operation from `first` on that has already been executed;
-- `unsure`, a bit for each executed operation with an unknown outcome;
-- `useless`, true if the last operation has an unknown outcome and was not observed yet;
-- the last operation, and the position before it.
-
-For example, if operations 0, 1 and 3 are executed, `first` is 2 and `ahead` is 0b10.
-"""
-
-
-class Guess(NamedTuple):
-    """Identical operations with unknown outcomes.
-
-    It does not matter which of them took effect, so the search uses them in invocation order.
-    """
-
-    tasks: list[SearchOperation]
-    bits: int
-    """Each search state has a bitmap (`unsure`) of the operations with unknown outcomes that it has
-    executed. This mask selects the bits of this group's operations."""
-
-
-class LinearizationSearch:
-    """Searches for a linearization of the operations on one object, such as a register.
-
-    `farthest` is the search state in which the most operations had been linearized. It is used to
-    explain why a history is not linearizable.
-    """
-
-    def __init__(self, found: list[SearchOperation], model: Model) -> None:
-        self.model = model
-        self.valid: bool | None = None
-        self.steps = 0
-        self.ended = [task for task in found if task.ended < inf]
-        self._again = False
-        """While this is true, the search is relaxed: an operation with an unknown outcome may take
-        effect more than once. That is faster, and if it finds no linearization, the exact search
-        would find none either."""
-        self.farthest: Position = model.initial, 0, 0, 0, False, None, None
-        self._start: Position = self.farthest
-        self._seen: dict[tuple[int, int, State], list[int]] = {}
-        """The visited search states. The key is the set of completed operations executed so far
-        (`first` and `ahead`, see `Position`) and the object's state. The value lists the bitmaps of
-        unknown-outcome operations with which that key was reached."""
-        self._open: list[list[int]] = []
-        """Item n lists the candidates for the next step while operation n is the first unexecuted
-        one: that operation, and those that complete later but were invoked before it completed.
-        Operations are numbered in the order of their completions."""
-        self._opening: dict[int, list[int]] = {}
-        """For each n, the operations that complete after operation n, but were invoked between the
-        completions of operations n - 1 and n. From n on, they are candidates for the next step of
-        the search."""
-        unsure = (task for task in found if task.ended == inf)
-        self._guesses = list(_guesses(sorted(unsure, key=lambda task: task.begun)))
-
-    def run(self, steps: int) -> None:
-        """Search for a linearization with about `steps` calls of the model. Set `valid` to whether
-        there is one, or to None if the steps run out.
-
-        A first, relaxed attempt lets operations with unknown outcomes take effect repeatedly. It is
-        quick, because it need not track which of them were used, and it usually suffices to show
-        that a wrong history has no linearization.
-        """
-        steps_max, ends = self.steps + steps, [task.ended for task in self.ended]
-        self._open, self._opening = [], {}
-        for position, task in enumerate(self.ended):
-            if position and task.begun < ends[position - 1]:
-                self._opening.setdefault(bisect(ends, task.begun), []).append(position)
-        self._again = self.model.finite and bool(self._guesses)
-        if self._again:
-            before = self.steps
-            self.valid = self._run(steps_max - steps // 2)
-            # The relaxed search is final if it found no order, or one without repeats. Otherwise
-            # the exact search runs, with at least half of the steps.
-            self._again = self.valid is False or (self.valid is True and not self._repeats())
-            steps_max = max(steps_max, self.steps + (steps_max - before) // 2)
-        if not self._again:
-            self.valid = self._run(steps_max)
-        if self.valid is not False:
-            self._seen, self._open, self._opening, self.farthest = {}, [], {}, self._start
-
-    def order(self) -> list[SearchOperation]:
-        """Return the longest partial linearization that the search has found, as a list of
-        operations with the last one first."""
-        found, position = [], self.farthest
-        while position[5] is not None:
-            found.append(position[5])
-            position = position[6]
-        return found
-
-    def _repeats(self) -> bool:
-        guessed = [task.begun for task in self.order() if task.result is UNKNOWN]
-        return len(set(guessed)) < len(guessed)
-
-    def misfits(self) -> list[SearchOperation]:
-        """Return the completed operations that real time allows next after the longest partial
-        linearization, but whose results the model rejects there."""
-        _, first, ahead, *_ = self.farthest
-        return [self.ended[at] for at in self._open[first] if not ahead >> (at - first) & 1]
-
-    def states(self) -> set[State]:
-        """Return all states that the modelled object (a register, for example) can have where the
-        search for a linearization got stuck."""
-        return {state for first, _, state in self._seen if first == self.farthest[1]}
-
-    def _run(self, steps_max: int) -> bool | None:
-        seen = self._seen = {}
-        self.farthest, far, most = self._start, 0, 0
-        stack, count = [self._start], len(self.ended)
-        while stack:
-            position = stack.pop()
-            state, first, ahead, unsure, _, _, _ = position
-            if first > far or (first == far and ahead.bit_count() > most):
-                self.farthest, far, most = position, first, ahead.bit_count()
-            if first == count:
-                return True
-            if self.steps > steps_max + STEPS_EACH * far:
-                return None
-            own = [unsure]
-            others = seen.setdefault((first, ahead, state), own)
-            if others is not own:
-                self.steps += len(others) // SKIPS_A_STEP
-                # Skip this position if it was reached with a subset of these unknown operations:
-                # that visit had every choice that this one has.
-                if any(not fewer & ~unsure for fewer in others):
-                    continue
-                others.append(unsure)
-            if first >= len(self._open):
-                self._widen(first)
-            self._next(position, stack)
-        return False
-
-    def _widen(self, first: int) -> None:
-        open_ = self._open
-        while (position := len(open_)) <= first:
-            found = open_[-1][1:] if position else []
-            if not found or found[0] != position:
-                found.insert(0, position)
-            if position in self._opening:
-                found += self._opening[position]
-                found.sort()
-            open_.append(found)
-            self.steps += len(found) // SKIPS_A_STEP
-
-    def _next(self, position: Position, stack: list[Position]) -> None:
-        """Push onto the depth-first search's stack each search state that executing one more
-        operation leads to, with the most promising on top.
-
-        If the model accepts a pending read, only that successor is pushed. Otherwise the operation
-        that completes first is on top.
-        """
-        state, first, ahead, _, useless, _, _ = position
-        model, changes = self.model, []
-        for index in self._open[first]:
-            bit, task = 1 << (index - first), self.ended[index]
-            if ahead & bit:
-                continue
-            if task[0] in model.reads:
-                self.steps += 1
-                if model.step(state, task[0], task[1], task[2]) is not IMPOSSIBLE:
-                    stack.append(_done(position, bit, task, state))
-                    return
-            elif not (useless and task[0] in model.overwrites):
-                changes.append((bit, task))
-        if self._guesses:
-            stack += self._guessed(position)
-        while changes:
-            bit, task = changes.pop()
-            self.steps += 1
-            after = model.step(state, task[0], task[1], task[2])
-            if after is not IMPOSSIBLE:
-                stack.append(_done(position, bit, task, after))
-
-    def _guessed(self, position: Position) -> Iterator[Position]:
-        """Yield the search states that follow from `position` if one more operation with an unknown
-        outcome takes effect."""
-        state, first, ahead, unsure, useless, _, _ = position
-        end = self.ended[first].ended
-        for number, (some, bits) in enumerate(self._guesses, 1):
-            if some[0].begun > end:
-                return
-            used = (unsure & bits).bit_count()
-            task = some[used] if used < len(some) else None
-            if task is None or task.begun > end or (useless and task.f in self.model.overwrites):
-                self.steps += not number % SKIPS_A_STEP
-                continue
-            self.steps += 1
-            after = self.model.step(state, task.f, task.argument, UNKNOWN)
-            if after is not IMPOSSIBLE and after != state:
-                more = 0 if self._again else unsure | (bits & -bits) << used
-                yield after, first, ahead, more, True, task, position
-
-
-def _done(position: Position, bit: int, task: SearchOperation, state: State) -> Position:
-    ahead = position[2] | bit
-    # Count the trailing one bits: `first` advances over that many executed operations.
-    more = (~ahead & (ahead + 1)).bit_length() - 1
-    return state, position[1] + more, ahead >> more, position[3], False, task, position
-
-
-def _guesses(unsure: Iterable[SearchOperation]) -> Iterator[Guess]:
-    alike: dict[tuple[str, State], list[SearchOperation]] = {}
-    for task in unsure:
-        alike.setdefault((task.f, task.argument), []).append(task)
-    position = 0
-    for same in alike.values():
-        yield Guess(same, (1 << len(same)) - 1 << position)
-        position += len(same)
+    return tuple([_hashable(value) if type(value) is list else value for value in values])

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from jepsen.checkers.linearizability import judge
-from jepsen.checkers.linearization_search import SearchOperation, tasks
+from jepsen.checkers.linearization_search import SearchOperation, operations_by_key
 from jepsen.checkers.models import IMPOSSIBLE, REGISTER, State
 from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Op
 
@@ -76,7 +76,7 @@ def test_it_agrees_with_brute_force() -> None:
             op._replace(value=random.randrange(3)) if op[0] == OK and op.f == "read" else op
             for op in simulate(random, 7)
         ]
-        expected = by_force(tasks(history, REGISTER)[None], None)
+        expected = by_force(operations_by_key(history, REGISTER)[None], None)
         assert judge(history, REGISTER).valid is expected, history
         verdicts[expected] += 1
 
