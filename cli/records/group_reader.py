@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import time
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from cli.terminal.output import note
@@ -29,13 +31,47 @@ Search = Callable[[dict[TopicAndPartition, int], dict[TopicAndPartition, range]]
 """A function of this type looks for final records after a read's ends, without waiting for them."""
 
 
-class GroupReader:
-    """Consumes in a group, and commits a record only after it was printed.
+@dataclass(slots=True)
+class _Progress:
+    """How far this member has got in one partition. A field is None until it is known.
 
-    Each partition's offset moves through three stages: `_yielded` when `batches` hands a record
-    out, `_printed` when the caller has finished the batch, and `_committed`
-    when the coordinator confirms the commit. So a crash may print records twice, but skips none.
+    An offset moves through three stages: `yielded`, `printed` and `committed`. So a crash may
+    print records twice, but skips none.
     """
+
+    yielded: int | None = None
+    """The offset after the last record that `batches` has handed out, or the partition's end if
+    that may be committed too."""
+    printed: int | None = None
+    """What `yielded` was when the caller last finished a batch."""
+    committed: int | None = None
+    """The last offset whose commit the coordinator has confirmed."""
+    expected: int | None = None
+    """The offset after the last record or end that librdkafka has delivered."""
+
+    end: int | None = None
+    """The offset reached, while the partition is read to its last stable offset or to
+    `high_watermark`."""
+    high_watermark: int | None = None
+    """The high watermark when this member began to read. It is lowered to the last stable offset if
+    no final record lies in between."""
+    awaited: int | None = None
+    """The offset of a final record that a transaction has held back."""
+
+    def unread_offsets(self) -> range:
+        """Return the offsets below `high_watermark` that an open transaction has cut off."""
+        if self.end is None or self.high_watermark is None:
+            return range(0)
+        return range(self.end, self.high_watermark)
+
+    def forget_end(self) -> None:
+        self.end = None
+        self.high_watermark = None
+        self.awaited = None
+
+
+class GroupReader:
+    """Consumes in a group, and commits a record only after it was printed."""
 
     search: Search
     """The caller sets this for a read with an end."""
@@ -61,25 +97,14 @@ class GroupReader:
         self._until_end = until_end
         self._commits = commit
         self._assigned: set[TopicAndPartition] | None = None
-        self._at_end: dict[TopicAndPartition, int] = {}
-        """The offset reached in each partition that is read to its last stable offset, or to its
-        entry in `_high_watermarks`."""
-        self._high_watermarks: dict[TopicAndPartition, int] = {}
-        """Each partition's high watermark when this member began to read it. It is lowered to
-        the last stable offset if no final record lies in between."""
-        self._awaited: dict[TopicAndPartition, int] = {}
-        """For each partition, the offset of a final record that a transaction has held back."""
+        self._progress: defaultdict[TopicAndPartition, _Progress] = defaultdict(_Progress)
+        """A partition is here from its first record or end until it is revoked."""
         self._patience_s = patience_s
         self._patience_ends: float | None = None
-        self._next: dict[TopicAndPartition, int] = {}
-        """The offset after the last record or end that each partition has delivered."""
-        self._yielded: dict[TopicAndPartition, int] = {}
-        self._printed: dict[TopicAndPartition, int] = {}
-        """The offset after the last printed record of each partition."""
         self._sent: dict[TopicAndPartition, int] = {}
-        """The offsets of the last asynchronous commit, whose result is unknown."""
-        self._committed: dict[TopicAndPartition, int] = {}
+        """The printed offsets at the last asynchronous commit, whose result is unknown."""
         self._inherited: dict[TopicAndPartition, TopicPartition] | None = None
+        """The coordinator's response to `_inherited_commits`."""
         self._resets = OffsetResets()
         self._when = time.monotonic()
 
@@ -103,7 +128,9 @@ class GroupReader:
         """Return the assigned partitions in which a read with an end has not reached it."""
         if not self._until_end or self._assigned is None:
             return set()
-        return self._assigned - self._at_end.keys()
+        return self._assigned - {
+            partition for partition, progress in self._progress.items() if progress.end is not None
+        }
 
     def batches(
         self, client: Consumer, is_record: Callable[[Message], bool]
@@ -111,7 +138,8 @@ class GroupReader:
         """Subscribe to the topics, and yield lists of records as they arrive. If the user has
         limited the number of records to print, no more are consumed than are still needed."""
         client.subscribe([*self.topics], on_assign=self._assign, on_revoke=self._revoke)
-        began, told = time.monotonic(), False
+        began = time.monotonic()
+        told = False
         while not self._done():
             wanted = RECORDS_PER_POLL
             if self._left is not None:
@@ -121,21 +149,16 @@ class GroupReader:
                 partition = (event.topic() or "", event.partition() or 0)
                 offset = event.offset() or 0
                 if is_record(event):
-                    if self._next.get(partition) != offset:
+                    progress = self._progress[partition]
+                    if progress.expected != offset:
                         self._check_gap(client, partition, offset)
                     batch.append(event)
-                    self._at_end.pop(partition, None)
-                    self._yielded[partition] = self._next[partition] = offset + 1
+                    progress.end = None
+                    progress.yielded = progress.expected = offset + 1
                 elif event.error() is not None and self._is_end(event):
                     self._check_gap(client, partition, offset)
-                    self._next[partition] = offset
                     self._reach_end(client, partition, offset)
-            for partition in {*self._yielded, *self._at_end} - self._high_watermarks.keys():
-                _, self._high_watermarks[partition] = fetched_watermarks(client, partition)
-            # Busy partitions may never all be at their present ends, so the first end counts.
-            for partition, offset in self._yielded.items():
-                if 0 <= self._high_watermarks[partition] <= offset:
-                    self._at_end.setdefault(partition, offset)
+            self._end_at_high_watermarks(client)
             if self._left is not None:
                 self._left -= len(batch)
             if self._assigned is None and not told and time.monotonic() - began > SILENT_S:
@@ -154,7 +177,8 @@ class GroupReader:
     def printed_all(self) -> None:
         """Record that all records handed to the caller so far have been printed, so that their
         offsets may be committed."""
-        self._printed = dict(self._yielded)
+        for progress in self._progress.values():
+            progress.printed = progress.yielded
 
     def commit_printed(self, client: Consumer, target: Target) -> None:
         """Commit the offsets of all printed records, and wait for the result. Raises Failed."""
@@ -172,22 +196,32 @@ class GroupReader:
         for each in results or ():
             if each.error is not None:
                 clients.fail(each.error, target, f"{doing}, partition {each.partition}")
-        self._committed.update(self._printed)
+        for progress in self._progress.values():
+            progress.committed = progress.printed
 
     def _commit_some(self, client: Consumer) -> None:
         """Commit the offsets of the printed records without waiting for the result. If that fails,
         the next commit includes these offsets again."""
         partitions = self._topic_partitions()
         self._when = time.monotonic()
-        if partitions and self._printed != self._sent:
-            self._sent = dict(self._printed)
+        printed = self._printed_offsets()
+        if partitions and printed != self._sent:
+            self._sent = printed
             client.commit(offsets=partitions, asynchronous=True)
 
     def _on_commit(self, error: KafkaError | None, partitions: list[TopicPartition]) -> None:
         if error is None:
             for each in partitions:
-                if each.error is None and (each.topic, each.partition) in self._printed:
-                    self._committed[each.topic, each.partition] = each.offset
+                progress = self._progress.get((each.topic, each.partition))
+                if each.error is None and progress is not None and progress.printed is not None:
+                    progress.committed = each.offset
+
+    def _printed_offsets(self) -> dict[TopicAndPartition, int]:
+        return {
+            partition: progress.printed
+            for partition, progress in self._progress.items()
+            if progress.printed is not None
+        }
 
     def _topic_partitions(self) -> list[TopicPartition]:
         """Return the offsets of printed records that are not known to be committed."""
@@ -195,8 +229,8 @@ class GroupReader:
 
         return [
             TopicPartition(*partition, offset)
-            for partition, offset in sorted(self._printed.items())
-            if self._committed.get(partition) != offset
+            for partition, offset in sorted(self._printed_offsets().items())
+            if self._progress[partition].committed != offset
         ]
 
     def _done(self) -> bool:
@@ -214,22 +248,47 @@ class GroupReader:
         """Return the offsets from which a read with an end still lacks final records."""
         if not self._until_end:
             return {}
-        ends = {p: end for p, end in self._cut_short().items() if end > self._awaited.get(p, -1)}
+        ends = {}
+        for partition, end in self._cut_short().items():
+            awaited = self._progress[partition].awaited
+            if awaited is None or end > awaited:
+                ends[partition] = end
         if ends:
-            wanted = {p: range(end, self._high_watermarks[p]) for p, end in ends.items()}
-            found = self.search(ends, wanted)
-            self._awaited.update(found.held_back.items())
-            for partition in found.ends.keys() - found.held_back.keys():
-                high = min(self._high_watermarks[partition], found.ends[partition])
-                self._high_watermarks[partition] = high
+            self._search_final_records(ends)
         return self._cut_short()
 
+    def _search_final_records(self, ends: dict[TopicAndPartition, int]) -> None:
+        """In each of these partitions, await a final record after the end, or lower the high
+        watermark if there is none."""
+        wanted = {partition: self._progress[partition].unread_offsets() for partition in ends}
+        found = self.search(ends, wanted)
+        for partition, stable_offset in found.ends.items():
+            progress = self._progress[partition]
+            if partition in found.held_back:
+                progress.awaited = found.held_back[partition]
+            else:
+                progress.high_watermark = min(wanted[partition].stop, stable_offset)
+
     def _cut_short(self) -> dict[TopicAndPartition, int]:
+        """Return the ends that are below their high watermarks."""
         return {
-            partition: end
-            for partition, end in self._at_end.items()
-            if end < self._high_watermarks.get(partition, end)
+            partition: unread.start
+            for partition, progress in self._progress.items()
+            if (unread := progress.unread_offsets())
         }
+
+    def _end_at_high_watermarks(self, client: Consumer) -> None:
+        """Note the end of each partition that is read to its first high watermark. Busy partitions
+        may never all be at their present ends."""
+        for partition, progress in self._progress.items():
+            if progress.yielded is None and progress.end is None:
+                continue
+            if progress.high_watermark is None:
+                _, progress.high_watermark = fetched_watermarks(client, partition)
+            if progress.end is None and progress.yielded is not None:
+                is_known = progress.high_watermark >= 0
+                if is_known and progress.yielded >= progress.high_watermark:
+                    progress.end = progress.yielded
 
     def _reach_end(self, client: Consumer, partition: TopicAndPartition, end: int) -> None:
         """Note a partition's end, and pass the offsets before it that have nothing to print.
@@ -238,18 +297,20 @@ class GroupReader:
         that may have jumped to the end commits nothing, so `--from-beginning` still works later.
         Nor does one that has read no record, if its commit would erase an application's metadata.
         """
-        self._at_end[partition] = end
-        passed = self._yielded.get(partition, end)
-        if partition not in self._yielded and self._commits and end:
+        progress = self._progress[partition]
+        progress.end = progress.expected = end
+        passed = end if progress.yielded is None else progress.yielded
+        if progress.yielded is None and self._commits and end:
             commit = self._inherited_commits(client).get(partition)
             # Binary metadata looks empty if its first byte is zero. Empty metadata is None.
             if commit is not None and commit.metadata is None:
                 passed = commit.offset
         # librdkafka only applies `auto.offset.reset` if its position is not in the log.
         log_start, _ = fetched_watermarks(client, partition)
-        may_have_jumped = self._start.lower() not in _EARLIEST and not 0 <= log_start <= passed
+        is_in_log = log_start >= 0 and passed >= log_start
+        may_have_jumped = self._start.lower() not in _EARLIEST and not is_in_log
         if end > passed and not may_have_jumped:
-            self._yielded[partition] = end
+            progress.yielded = end
 
     def _check_gap(self, client: Consumer, partition: TopicAndPartition, offset: int) -> None:
         """Warn if the consumer has come to `offset` past records that are deleted.
@@ -260,13 +321,14 @@ class GroupReader:
         if not self._resets.has_any:
             return
         log_start, _ = fetched_watermarks(client, partition)
-        expected = self._next.get(partition)
+        progress = self._progress[partition]
+        expected = progress.expected
         if expected is None and log_start > 0:
             commit = self._inherited_commits(client).get(partition)
             expected = None if commit is None else commit.offset
-        if expected is None or not 0 <= expected < min(offset, log_start):
+        if expected is None or expected < 0 or expected >= min(offset, log_start):
             return
-        if partition in self._next:
+        if progress.expected is not None:
             self.overtaken.add(partition)
         note(
             f"quorate: warning: records of {partition[0]} partition {partition[1]} were deleted "
@@ -298,9 +360,8 @@ class GroupReader:
         self._assigned = {
             (topic_partition.topic, topic_partition.partition) for topic_partition in partitions
         }
-        self._at_end.clear()
-        self._high_watermarks.clear()
-        self._awaited.clear()
+        for progress in self._progress.values():
+            progress.forget_end()
         self._patience_ends = None
         self._inherited = None
         if not partitions:
@@ -327,8 +388,5 @@ class GroupReader:
                 "other members read some records again"
             )
         for topic_partition in partitions:
-            self._next.pop((topic_partition.topic, topic_partition.partition), None)
-            self._yielded.pop((topic_partition.topic, topic_partition.partition), None)
-            self._printed.pop((topic_partition.topic, topic_partition.partition), None)
-            self._committed.pop((topic_partition.topic, topic_partition.partition), None)
+            self._progress.pop((topic_partition.topic, topic_partition.partition), None)
         self._assigned = None
