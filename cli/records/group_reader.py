@@ -357,14 +357,14 @@ class GroupReader:
         return error is not None and error.code() == KafkaError._PARTITION_EOF
 
     def _assign(self, client: Consumer, partitions: list[TopicPartition]) -> None:
-        self._assigned = {
-            (topic_partition.topic, topic_partition.partition) for topic_partition in partitions
-        }
-        for progress in self._progress.values():
-            progress.forget_end()
+        """Add these partitions. In an incremental rebalance, the member keeps its others."""
+        added = {(each.topic, each.partition) for each in partitions}
+        self._assigned = added.union(self._assigned or ())
+        for partition in added & self._progress.keys():
+            self._progress[partition].forget_end()
         self._patience_ends = None
         self._inherited = None
-        if not partitions:
+        if not self._assigned:
             note(
                 f"quorate: group {self.group!r} has more members than partitions: this member "
                 "has none"
@@ -387,6 +387,8 @@ class GroupReader:
                 f"quorate: the commit before a rebalance failed: {clients.describe(error)}; "
                 "other members read some records again"
             )
-        for topic_partition in partitions:
-            self._progress.pop((topic_partition.topic, topic_partition.partition), None)
-        self._assigned = None
+        revoked = {(each.topic, each.partition) for each in partitions}
+        for partition in revoked:
+            self._progress.pop(partition, None)
+        kept = (self._assigned or set()) - revoked
+        self._assigned = kept or None  # A member without partitions awaits its next assignment.

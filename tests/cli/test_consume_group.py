@@ -53,6 +53,7 @@ class Member:
         self._failure = failure
 
     def subscribe(self, topics: list[str], on_assign: Any, on_revoke: Any) -> None:
+        self.assign = on_assign
         self.revoke = on_revoke
         on_assign(self, [TopicPartition("t", 0)])
 
@@ -120,6 +121,23 @@ def test_a_batch_that_may_not_have_been_printed_is_not_committed() -> None:
     next(source)
     reader.commit_printed(member, TARGET)  # type: ignore[arg-type]
     assert member.commits == [{0: 2}]
+
+
+def test_an_incremental_rebalance_keeps_the_other_partitions(capsys) -> None:
+    member = Member([Event(0)])
+    member.watermarks = (0, 100)
+    reader, source = reading(member, until_end=True)
+    next(source)
+    member.assign(member, [])
+    assert reader.unread() == {("t", 0)}
+    assert "this member has none" not in capsys.readouterr().err
+    member.assign(member, [TopicPartition("t", 1), TopicPartition("t", 2)])
+    member.revoke(member, [TopicPartition("t", 1)])
+    assert reader.unread() == {("t", 0), ("t", 2)}
+    member.values = [Event(100, end=True)]
+    next(source)
+    member.assign(member, [TopicPartition("t", 3)])
+    assert reader.unread() == {("t", 2), ("t", 3)}
 
 
 def test_no_more_than_is_wanted_is_taken_and_the_end_is_waited_for() -> None:
