@@ -40,7 +40,10 @@ def stored(wanted: TopicConfig, data: bytes) -> tuple[FakeReplica, Any]:
     services = FakeServices()
     replica = services.add_topic("t")[0]
     replica.config = wanted
-    body = Client(services).ask(0, 9, produce(("t", 0, data), acks=1))
+    client = Client(services)
+    client.send(0, 9, produce(("t", 0, data), acks=1))
+    services.reactor.advance(1)  # A large batch is checked in steps.
+    ((_, body),) = client.receive()
     return replica, body.responses[0].partition_responses[0]
 
 
