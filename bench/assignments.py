@@ -8,9 +8,9 @@ from collections.abc import Iterable, Sequence
 from bench.cluster import BenchCluster
 from bench.frames import address, client_of, coordinator
 from bench.table import say
-from partitions import wire
-from partitions.client import Address
-from partitions.client.sockets import run
+from partitions.clients.kafka import Address
+from partitions.clients.kafka.sockets import run
+from partitions.protocol import wire
 
 MEMBERS, PARTITIONS = 100, 1_000
 GROUP = TOPIC = "assignments"

@@ -23,11 +23,11 @@ import click
 from msgspec.structs import replace
 
 from bench.table import say
-from partitions.copy.backup import layout
-from partitions.copy.backup.layout import RecoveryPoint
-from partitions.copy.model import CopyChunk, OffsetSpan
+from partitions.clients.copy.backup import layout
+from partitions.clients.copy.backup.layout import RecoveryPoint
+from partitions.clients.copy.model import CopyChunk, OffsetSpan
 from partitions.object_stores.folder import Folder
-from partitions.records import Record, build_batch
+from partitions.protocol.records import Record, build_batch
 from raftlog import launcher
 
 DAYS, CYCLE_MS, DAY_MS = 30.0, 20_000, 86_400_000

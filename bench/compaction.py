@@ -15,9 +15,13 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from bench.cluster import BenchCluster, client, cpu_of
 from bench.table import say
-from partitions.records import Record, build_batch
-from partitions.storage.compaction.job import CompactionJob, CompactionResult, CompactionSource
-from partitions.storage.compaction.messages import decode_result, encode_job
+from partitions.broker.storage.compaction.job import (
+    CompactionJob,
+    CompactionResult,
+    CompactionSource,
+)
+from partitions.broker.storage.compaction.messages import decode_result, encode_job
+from partitions.protocol.records import Record, build_batch
 from raftlog import launcher
 from raftlog.framing import PREFIX, PREFIX_BYTES
 
@@ -62,7 +66,7 @@ def _compact(root: str, size: int, sources: tuple[CompactionSource, ...]) -> Non
     job = CompactionJob(
         DIRECTORY, sources, 0, (), 1, now_ms, 0, SEGMENT_BYTES, 128 << 20, float("inf")
     )
-    command = launcher.command("partitions.storage.compaction.process", root)
+    command = launcher.command("partitions.broker.storage.compaction.process", root)
     process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     assert process.stdin is not None
     assert process.stdout is not None

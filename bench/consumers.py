@@ -25,13 +25,13 @@ from bench.frames import (
     fetched,
 )
 from bench.table import say
-from partitions import wire
-from partitions.client import Address
-from partitions.client.routing import RoutedBroker
-from partitions.client.sockets import run
-from partitions.coordinators.runtime.coordinators import partition_for
-from partitions.errors import ErrorCode
-from partitions.internal_topics import CONSUMER_OFFSETS
+from partitions.broker.coordinators.runtime.coordinators import partition_for
+from partitions.clients.kafka import Address
+from partitions.clients.kafka.routing import RoutedBroker
+from partitions.clients.kafka.sockets import run
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.internal_topics import CONSUMER_OFFSETS
 
 MEMBERS, DOOMED = 30, 1
 SESSION_MS, HEARTBEAT_MS = 6_000, 1_000

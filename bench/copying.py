@@ -28,7 +28,7 @@ from bench.table import say
 from cli.input.values import Amount
 from jepsen.systems import kafka_jars
 from metadata.input.units import BYTES
-from partitions.client import Client, ClientError, TopicPartition, offsets, sockets
+from partitions.clients.kafka import Client, ClientError, TopicPartition, offsets, sockets
 from raftlog import launcher
 from raftlog.addresses import Address, split
 

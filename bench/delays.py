@@ -27,11 +27,11 @@ from bench.frames import address, metadata
 from bench.goals import builds
 from bench.table import say
 from jepsen.clients.client import Unsuitable
-from metadata.settings.delays import DELAY_TARGET
-from partitions.client import Client, RetryPolicy, TopicPartition, delays, records
-from partitions.client.sockets import Sockets, run
-from partitions.delays.times import DELIVER_AFTER, DELIVER_AT
-from partitions.records import Codec, Record, build_batch, iter_records, split_batches
+from metadata.cluster.settings.delays import DELAY_TARGET
+from partitions.broker.delays.times import DELIVER_AFTER, DELIVER_AT
+from partitions.clients.kafka import Client, RetryPolicy, TopicPartition, delays, records
+from partitions.clients.kafka.sockets import Sockets, run
+from partitions.protocol.records import Codec, Record, build_batch, iter_records, split_batches
 
 DELAY_TOPIC, TARGET, OTHER = (TopicPartition(name, 0) for name in ("later", "now", "other"))
 VALUE_BYTES, BATCH_RECORDS = 100, 1000

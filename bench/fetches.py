@@ -8,9 +8,9 @@ from contextlib import closing
 from bench.cluster import BenchCluster, becomes_idle
 from bench.frames import address, client_of, metadata
 from bench.table import say
-from partitions import wire
-from partitions.client import ANY, Client
-from partitions.client.sockets import run
+from partitions.clients.kafka import ANY, Client
+from partitions.clients.kafka.sockets import run
+from partitions.protocol import wire
 
 TOPIC = "idle"
 PARTITIONS = 1500

@@ -8,8 +8,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import closing
 from typing import TypeVar
 
-from partitions import wire
-from partitions.client import (
+from partitions.clients.kafka import (
     NO_RETRY,
     Address,
     Client,
@@ -18,8 +17,9 @@ from partitions.client import (
     TopicPartition,
     offsets,
 )
-from partitions.client.routing import RoutedBroker
-from partitions.client.sockets import Sockets, run
+from partitions.clients.kafka.routing import RoutedBroker
+from partitions.clients.kafka.sockets import Sockets, run
+from partitions.protocol import wire
 from raftlog.addresses import split
 
 R = TypeVar("R", bound=wire.Response)

@@ -21,12 +21,18 @@ from bench.cluster import BenchCluster, running
 from bench.frames import COMMIT_VERSION
 from bench.goals.builds import COMPILED, PLAIN, RELEASE, build
 from bench.table import say
-from partitions.client import Client, CoordinatorDestination, RetryPolicy, TopicPartition, offsets
-from partitions.client.sockets import Sockets, run
-from partitions.coordinators.runtime.coordinators import partition_for
-from partitions.coordinators.transactions.transaction import BUMPS_EPOCH
-from partitions.internal_topics import CONSUMER_OFFSETS
-from partitions.wire import write_txn_markers as schema
+from partitions.broker.coordinators.runtime.coordinators import partition_for
+from partitions.broker.coordinators.transactions.transaction import BUMPS_EPOCH
+from partitions.clients.kafka import (
+    Client,
+    CoordinatorDestination,
+    RetryPolicy,
+    TopicPartition,
+    offsets,
+)
+from partitions.clients.kafka.sockets import Sockets, run
+from partitions.protocol.internal_topics import CONSUMER_OFFSETS
+from partitions.protocol.wire import write_txn_markers as schema
 
 GROUP = "application"
 COORDINATOR = CoordinatorDestination(GROUP)

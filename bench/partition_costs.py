@@ -32,7 +32,7 @@ from bench.rounds import Figures, medians
 from bench.table import say
 from jepsen.clients.client import Unsuitable
 from jepsen.systems.quorate_nodes import QUORATE
-from partitions.replicas.preferred_leaders import CLIENTS_BACK_US
+from partitions.broker.replicas.preferred_leaders import CLIENTS_BACK_US
 
 PARTITIONS_A_TOPIC = 500
 FEW = 3

@@ -73,7 +73,7 @@ from bench.tables import bench_tables
 from bench.throttled_disk import bench_throttled_disk
 from bench.tiered.run import bench_tiered
 from bench.workers import bench_workers
-from partitions import wire
+from partitions.protocol import wire
 
 SECONDS = 5.0
 IDLE_S = 60.0

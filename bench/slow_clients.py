@@ -23,9 +23,9 @@ from bench.kafka import HEAP
 from bench.table import say
 from jepsen.clients.client import Unsuitable
 from jepsen.systems.kafka import KafkaSystem
-from partitions import wire
-from partitions.client import TopicPartition, records
-from partitions.records import Record, build_batch
+from partitions.clients.kafka import TopicPartition, records
+from partitions.protocol import wire
+from partitions.protocol.records import Record, build_batch
 
 SIDES = ("quorate", "quorate-2GiB", "kafka")
 UPLOAD_BYTES, PIECE_BYTES, PIECE_S = 950_000, 12_500, 0.25

@@ -18,10 +18,10 @@ from typing import IO, Any
 from bench.cluster import BenchCluster
 from bench.frames import ask, client_of, metadata
 from bench.table import say
-from partitions import wire
-from partitions.client import Address, ClientError
-from partitions.client.cluster import describe_quorum
-from partitions.client.sockets import run
+from partitions.clients.kafka import Address, ClientError
+from partitions.clients.kafka.cluster import describe_quorum
+from partitions.clients.kafka.sockets import run
+from partitions.protocol import wire
 
 PARTITIONS, PARTITIONS_A_TOPIC = 2_500, 500
 PER_SECOND = 1_000

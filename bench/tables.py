@@ -30,9 +30,9 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from bench.cluster import led_topic_on
 from bench.table import say
 from cli.main import main
-from partitions.registry import formats
+from partitions.clients.registry import formats
+from partitions.clients.tools.tables.read_table import read_table
 from partitions.testbroker import kafka_broker
-from partitions.tools.tables.read_table import read_table
 
 RECORDS = int(os.environ.get("RECORDS", "500000"))
 MEGABYTES = [int(each) for each in os.environ.get("MEGABYTES", "300 3000").split()]
@@ -201,8 +201,8 @@ def _import_libraries() -> None:
     """pyarrow imports pandas, where that is installed, when it makes its first array."""
     for name in (
         "pandas",
-        "partitions.tools.tables.table",
-        "partitions.tools.tables.formats.protobuf",
+        "partitions.clients.tools.tables.table",
+        "partitions.clients.tools.tables.formats.protobuf",
     ):
         import_module(name)
 

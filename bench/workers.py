@@ -21,7 +21,7 @@ from urllib.request import urlopen
 
 from bench.cluster import START_S, BenchCluster, client, free_port_range
 from bench.table import say
-from partitions.client import Address
+from partitions.clients.kafka import Address
 
 WORKERS = (1, 2, 3)
 ROUNDS = 3

@@ -1,7 +1,7 @@
 """The `quorate` command.
 
 `main` parses the arguments, and maps every outcome to an exit code and a message on stderr. The
-operations on a cluster are a library, `partitions.tools`. The folders here are:
+operations on a cluster are a library, `partitions.clients.tools`. The folders here are:
 
 - `commands`: one file or folder per noun. Each is imported only when used, so that `quorate --help`
   does not load a Kafka client.
@@ -21,14 +21,14 @@ a broker's settings, logging, and the handling of signals.
 
 Rules:
 
-- A command uses a cluster as any client does, through `partitions.client`. librdkafka only produces
-  and consumes records.
+- A command uses a cluster as any client does, through `partitions.clients.kafka`. librdkafka only
+  produces and consumes records.
 - `quorate meta` is separate: it connects to key-value stores, through `metadata`.
 - Results go to stdout, everything else to stderr. Every command supports `--output table|json`. The
   JSON is stable for scripts; the table is for people and may change.
 - Every wait is limited by `--timeout`. An error names the address or the setting, and what to do.
-- Operations raise the errors of `partitions.tools.errors`, and know nothing of click. `cli.exits`
-  has their exit codes.
+- Operations raise the errors of `partitions.clients.tools.errors`, and know nothing of click.
+  `cli.exits` has their exit codes.
 
 Start reading at `cli/main.py`.
 """

@@ -7,10 +7,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from cli.variables import COMMAND_LINE_VARIABLES
-from partitions.tools.errors import SettingsRefused
+from partitions.clients.tools.errors import SettingsRefused
 
 if TYPE_CHECKING:
-    from metadata.settings.loading import BrokerSettings
+    from metadata.cluster.settings.loading import BrokerSettings
 
 
 def load(
@@ -23,8 +23,8 @@ def load(
     overrides the setting broker.workers."""
     from socket import getfqdn
 
+    from metadata.cluster.settings.loading import load_settings
     from metadata.input.settings_files import read_settings
-    from metadata.settings.loading import load_settings
     from raftlog.errors import Misconfigured
 
     try:
@@ -47,7 +47,7 @@ def certificate_warnings(settings: BrokerSettings) -> list[str]:
     """
     if not any("ssl." in name for name in settings.static):
         return []  # This spares importing the broker.
-    from partitions.server.host.tls import BrokerTls
+    from partitions.broker.server.host.tls import BrokerTls
     from raftlog.errors import Misconfigured
 
     try:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import Final
 
-from partitions.tools import errors
+from partitions.clients.tools import errors
 
 
 class ExitCode(IntEnum):

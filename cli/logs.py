@@ -30,7 +30,7 @@ def configure(form: str, stream: str = "stdout") -> None:
     need.
     """
     structlog = _import_structlog()
-    from partitions.loggers import LOGGERS
+    from partitions.broker.loggers import LOGGERS
     from raftlog.system import use_one_arena
 
     use_one_arena()

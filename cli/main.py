@@ -27,8 +27,14 @@ from cli.terminal.output import (
     tolerate_any_text,
 )
 from metadata.input.text import printable
-from partitions.tools import notices
-from partitions.tools.errors import Failed, Incomplete, Invalid, PreconditionFailed, error_fields
+from partitions.clients.tools import notices
+from partitions.clients.tools.errors import (
+    Failed,
+    Incomplete,
+    Invalid,
+    PreconditionFailed,
+    error_fields,
+)
 from raftlog.whole_writes import complete_short_writes
 
 if TYPE_CHECKING:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from partitions.tools.client_settings import registries
-from partitions.tools.target import (
+from partitions.clients.tools.client_settings import registries
+from partitions.clients.tools.target import (
     BOOTSTRAP_VARIABLE,
     CLIENT_CONFIG_VARIABLE,
     META_VARIABLE,

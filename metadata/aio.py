@@ -24,15 +24,15 @@ from itertools import filterfalse
 from operator import methodcaller
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar, Unpack, cast
 
-from metadata.host import client, on_failure
-from metadata.host import store as on_trio
-from metadata.host.blocks import async_block, async_holding_block
-from metadata.host.futures import SignalSafeFuture
-from metadata.host.locks import Leadership
-from metadata.host.options import ConnectOptions, OpenOptions, WatchOptions
-from metadata.host.statements import Statement
-from metadata.host.threads import EventReader, HeldBlock, Opener, StoreThread
 from metadata.store.errors import Closed, LeaseLost, StoreError
+from metadata.store.host import client, on_failure
+from metadata.store.host import store as on_trio
+from metadata.store.host.blocks import async_block, async_holding_block
+from metadata.store.host.futures import SignalSafeFuture
+from metadata.store.host.locks import Leadership
+from metadata.store.host.options import ConnectOptions, OpenOptions, WatchOptions
+from metadata.store.host.statements import Statement
+from metadata.store.host.threads import EventReader, HeldBlock, Opener, StoreThread
 from metadata.store.values import Event, Key
 
 P = ParamSpec("P")
@@ -51,7 +51,7 @@ def open(  # as `metadata.open`
     **options: Unpack[OpenOptions],
 ) -> AbstractAsyncContextManager[Store]:
     """Run a member of a store during an `async with` block. See `quorate.store.open`."""
-    from metadata.host import opening  # A client needs no engine.
+    from metadata.store.host import opening  # A client needs no engine.
 
     return _member(partial(opening.open_store, directory, address, peers), options)
 

@@ -22,19 +22,19 @@ from functools import partial, wraps
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, ParamSpec, TypeVar, Unpack, cast
 
-from metadata.host import client, locks, on_failure
-from metadata.host import store as on_trio
-from metadata.host.blocks import block, holding_block
-from metadata.host.leaders import ElectedLeaders
-from metadata.host.leases import Lease
-from metadata.host.locks import Leadership
-from metadata.host.options import ConnectOptions, OpenOptions, ViewOptions, WatchOptions
-from metadata.host.patterns import Pages
-from metadata.host.statements import Statement
-from metadata.host.threads import EventReader, HeldBlock, Opener, StoreThread, ThreadWork
-from metadata.host.views import View
 from metadata.store.arguments import wait_s, wrong_type
 from metadata.store.errors import LeaseLost
+from metadata.store.host import client, locks, on_failure
+from metadata.store.host import store as on_trio
+from metadata.store.host.blocks import block, holding_block
+from metadata.store.host.leaders import ElectedLeaders
+from metadata.store.host.leases import Lease
+from metadata.store.host.locks import Leadership
+from metadata.store.host.options import ConnectOptions, OpenOptions, ViewOptions, WatchOptions
+from metadata.store.host.patterns import Pages
+from metadata.store.host.statements import Statement
+from metadata.store.host.threads import EventReader, HeldBlock, Opener, StoreThread, ThreadWork
+from metadata.store.host.views import View
 from metadata.store.operations import Compare
 from metadata.store.values import Event, Key, KeyValues
 
@@ -61,7 +61,7 @@ def open(  # as `metadata.open`
         raise wrong_type("cancel", "a threading.Event", cancel)
     if callable(callback := options.get("on_failure")):
         options["on_failure"] = on_failure.without_loop(callback)
-    from metadata.host import opening  # A client needs no engine.
+    from metadata.store.host import opening  # A client needs no engine.
 
     return Store(lambda: opening.open_store(directory, address, peers, **options), cancel)
 

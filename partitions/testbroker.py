@@ -21,11 +21,11 @@ from runpy import run_path
 from threading import Lock
 from typing import IO, TYPE_CHECKING, Any
 
-from .fixture.unmocked import subprocess
+from .clients.fixture.unmocked import subprocess
 
 if TYPE_CHECKING:
-    from .fixture.admin import FixtureAdmin
-    from .fixture.rebalance import JoiningConsumer
+    from .clients.fixture.admin import FixtureAdmin
+    from .clients.fixture.rebalance import JoiningConsumer
 
 STOP_S = 20.0
 OWN_CLIENT = "quorate-fixture"
@@ -203,7 +203,7 @@ class Kafka:
 
     @cached_property
     def _admin(self) -> FixtureAdmin:
-        from .fixture.admin import FixtureAdmin
+        from .clients.fixture.admin import FixtureAdmin
 
         own = {"bootstrap.servers": self._own_bootstrap, "client.id": OWN_CLIENT}
         return FixtureAdmin(own | self._security, self._tell_remover)
@@ -213,7 +213,9 @@ class Kafka:
 
     @cached_property
     def _remover(self) -> Process:
-        return self._stack.enter_context(_quorate(module="partitions.fixture.remove_members"))
+        return self._stack.enter_context(
+            _quorate(module="partitions.clients.fixture.remove_members")
+        )
 
     # --- fault injection
 
@@ -309,9 +311,9 @@ class Kafka:
         not at all. The rebalance then goes on in the background, until the test or the `with` block
         of the brokers ends.
         """
-        from .fixture.rebalance import JoiningConsumer
+        from .clients.fixture.rebalance import JoiningConsumer
 
-        command = _command("partitions.fixture.join_group")
+        command = _command("partitions.clients.fixture.join_group")
         self._rebalances.append(rebalance := JoiningConsumer(self._admin, group, command))
         if wait:
             rebalance.wait()
@@ -498,7 +500,7 @@ def _brokers(
     secure: bool,
     port: int,
 ) -> Iterator[Kafka]:
-    from .fixture import ports
+    from .clients.fixture import ports
 
     ports.check(port)
     given = {"unsafe.kafka.defaults": "true", "unsafe.reuse.topic.names": "true"}

@@ -23,8 +23,8 @@ from tests import isolation  # It comes first, to see the imports of the others.
 
 # isort: split
 from cli.terminal.output import note
-from partitions.tools import notices
-from partitions.tools.destination import has_profile
+from partitions.clients.tools import notices
+from partitions.clients.tools.destination import has_profile
 from raftlog.boundary import watching
 from tests import levels, own_process, results, skips
 

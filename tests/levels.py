@@ -26,7 +26,7 @@ ALWAYS_IN_TEST = {
     # One live test each of the quorum, the suite, the store and the fixture.
     "tests/live/test_failures.py::test_the_second_run_finds_the_data_of_the_first",
     "tests/live/test_jepsen.py::test_brokers_that_die_stand_still_and_restart_cost_no_record",
-    "tests/metadata/host/test_members.py::test_three_found_a_store_in_any_order",
+    "tests/metadata/store/host/test_members.py::test_three_found_a_store_in_any_order",
     "tests/live/test_fixture_session.py::test_a_small_session",
 }
 """These are never marked `slow`, however long they take."""

@@ -21,7 +21,7 @@ from packaging.utils import canonicalize_name
 
 from tests import conftest, results, time_budget
 from tests.levels import level_of
-from tests.partitions.ops import strict
+from tests.partitions.broker.ops import strict
 
 SCRIPTS = Path(__file__).resolve().parent.parent / ".ci"
 MARKERS = ("sim", "live", "slow", "guard", "soak")

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from grimp import ImportGraph
 from importlinter.api import read_configuration
-from importlinter.contracts.forbidden import ForbiddenContract
+from importlinter.contracts.layers import LayersContract
 
 from tests.import_rules import circles
 
@@ -32,38 +32,29 @@ def test_a_circle_is_named_in_the_order_of_its_imports() -> None:
 
 
 def is_kept(contract: str, *imports: str) -> bool:
-    """Check a contract on the imports that it excuses, and these."""
+    """Check a contract of layers on these imports alone."""
     options = CONTRACTS[contract]
-    graph = graph_of(*[each.replace("->", "") for each in options["ignored_imports"]], *imports)
-    for module in (*options["source_modules"], *options["forbidden_modules"]):
-        graph.add_module(module)
-    checked = ForbiddenContract(contract, OPTIONS["session_options"], options)
+    graph = graph_of(*imports)
+    (package,) = options["containers"]
+    graph.add_module(package)
+    for name in re.findall(r"\w+", " ".join(options["layers"])):
+        graph.add_module(f"{package}.{name}")
+    checked = LayersContract(contract, OPTIONS["session_options"], options)
     return checked.check(graph, verbose=False).kept
 
 
 @pytest.mark.parametrize(
     ("contract", "planted"),
     [
-        ("clients-half", "partitions.tools.admin.topics partitions.replicas.manager"),
-        ("clients-half", "partitions.copy.retention partitions.storage.segment"),
-        ("clients-half", "partitions.pytest_plugin partitions.testing.cluster"),
-        ("broker-half", "partitions.api.data.produce partitions.registry.state"),
-        ("broker-half", "partitions.broker.schema_lookup partitions.registry.writer"),
-        ("broker-half", "partitions.recover partitions.copy.retention"),
+        ("partitions", "partitions.clients.copy partitions.broker.storage"),
+        ("partitions", "partitions.broker.assembly partitions.clients.registry"),
+        ("partitions", "partitions.protocol.schemas partitions.clients.kafka"),
+        ("metadata", "metadata.store.host metadata.cluster.settings"),
     ],
 )
-def test_an_import_between_the_halves_of_partitions_is_refused(contract: str, planted: str) -> None:
+def test_an_import_between_separate_programs_is_refused(contract: str, planted: str) -> None:
     assert is_kept(contract)
     assert not is_kept(contract, planted)
-
-
-def test_each_part_of_partitions_is_in_one_half_or_below_both() -> None:
-    clients, broker = CONTRACTS["clients-half"], CONTRACTS["broker-half"]
-    assert broker["forbidden_modules"] == clients["source_modules"]
-    assert clients["forbidden_modules"] == [*broker["source_modules"], "partitions.testing"]
-    *upper, _codecs, _definitions = CONTRACTS["partitions"]["layers"]
-    placed = [f"partitions.{name}" for name in re.findall(r"\w+", " ".join(upper))]
-    assert sorted(placed) == sorted(clients["source_modules"] + clients["forbidden_modules"])
 
 
 def test_the_architecture_shows_the_layers_that_are_checked() -> None:

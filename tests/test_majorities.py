@@ -20,19 +20,19 @@ from metadata.cluster.decisions import balance, topics, voters
 from metadata.cluster.errors import MetadataError
 from metadata.cluster.feature_levels import LEVEL_MAX
 from metadata.cluster.image import EMPTY_IMAGE, apply_records
+from metadata.cluster.quorum.visibility import TopicVisibility
 from metadata.cluster.reconciling.moves import may_delete_copy
 from metadata.cluster.reconciling.situation import LedPartition
-from metadata.quorum.visibility import TopicVisibility
 from metadata.store import member_checks
 from metadata.syncobj.syncobj import SyncObj
-from partitions.api.discovery.leader_guesses import LeaderGuesses
-from partitions.ops import clocks, outages
-from partitions.replicas import min_insync, redundancy
-from partitions.replicas.broken_links import BrokenLink
-from partitions.replicas.draining import decision, step_down
-from partitions.replicas.draining.hand_over import Draining
-from partitions.replicas.redundancy import Redundancy, RiskCause
-from partitions.tools.admin import health, store
+from partitions.broker.api.discovery.leader_guesses import LeaderGuesses
+from partitions.broker.ops import clocks, outages
+from partitions.broker.replicas import min_insync, redundancy
+from partitions.broker.replicas.broken_links import BrokenLink
+from partitions.broker.replicas.draining import decision, step_down
+from partitions.broker.replicas.draining.hand_over import Draining
+from partitions.broker.replicas.redundancy import Redundancy, RiskCause
+from partitions.clients.tools.admin import health, store
 from raftlog.core import quorum
 from raftlog.engine.reachability import PeerReachability
 from raftlog.engine.reconfiguration import next_step

@@ -24,10 +24,14 @@ DOTTED = rf"(?:{'|'.join((*PACKAGES, 'tests', 'bench', 'docs.generators'))})(?:\
 NO_CODE = re.compile(
     r"metadata\.(authentication|authorizer|broker|log|max|name|recovery|request|version)\b"
     r"|.*\.(py|md|edn|json|jsonl|toml|yaml|txt|html|properties|librdkafka)$"
+    r"|partitions\.(api|coordinators|replicas|server)$"
     r"|.*\.(gone|more|small|replicasomething)$"
 )
 """Settings, files and loggers, and what tests make up."""
-ISOLATED_IN_EARLIER_RELEASES = ("tests/isolation/sitecustomize.py", "cli.input.destination")
+ISOLATED_IN_EARLIER_RELEASES = [
+    ("tests/isolation/sitecustomize.py", "cli.input.destination"),
+    ("tests/isolation/sitecustomize.py", "partitions.tools.destination"),
+]
 
 
 @cache
@@ -63,7 +67,7 @@ def test_a_string_that_is_a_dotted_name_names_something() -> None:
     files = python_texts() | texts("pyproject.toml")
     named = matches(rf'"({DOTTED}(?::\w+)?)"', files)
     gone = [(file, name) for file, name in named if not exists(name)]
-    assert gone == [ISOLATED_IN_EARLIER_RELEASES]
+    assert gone == ISOLATED_IN_EARLIER_RELEASES
 
 
 def test_the_import_contracts_name_modules_that_exist() -> None:

@@ -26,9 +26,9 @@ LEFTOVER = re.compile(r"\b(TO" + r"DO|FIX" + r"ME|XX" + r"X)\b")
 KEEP_THEIR_NAMES = {
     "jepsen.faults.schedule.Fault",
     "metadata.cluster.errors.ErrorCode",
-    "partitions.client.client.Client",
-    "partitions.errors.ErrorCode",
-    "partitions.tools.errors.Failed",
+    "partitions.clients.kafka.client.Client",
+    "partitions.protocol.errors.ErrorCode",
+    "partitions.clients.tools.errors.Failed",
 }
 """Each shares its name only with a public class, and has the best claim to the field's term.
 The two `ErrorCode` are both Kafka's codes: by name in the metadata, and by number on the wire."""
@@ -175,11 +175,11 @@ def test_nothing_was_left_for_later_in_a_comment() -> None:
 
 
 def test_the_tools_print_nothing() -> None:
-    """They report through `partitions.tools.notices`. import-linter keeps click out."""
+    """They report through `partitions.clients.tools.notices`. import-linter keeps click out."""
     prints = re.compile(r"\bp?print(_exc)?\(|\bsys\.(__)?std(out|err)|from sys import")
     offenders = [
         f"{path.relative_to(ROOT)}:{number} {line.strip()}"
-        for path in python_files("partitions/tools")
+        for path in python_files("partitions/clients/tools")
         for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), start=1)
         if prints.search(line)
     ]

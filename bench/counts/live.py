@@ -15,7 +15,7 @@ from pathlib import Path
 from bench.cluster import START_S, BenchCluster, running
 from bench.counts.loads import Traffic
 from bench.counts.tally import ROOT, for_each
-from partitions.client.sockets import Sockets, run
+from partitions.clients.kafka.sockets import Sockets, run
 from raftlog.launcher import VARIABLE
 
 _SITE = """

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from partitions.client import Address, Client, TopicPartition, records, topics
-from partitions.client.network import Network
-from partitions.records import Record, build_batch
+from partitions.clients.kafka import Address, Client, TopicPartition, records, topics
+from partitions.clients.kafka.network import Network
+from partitions.protocol.records import Record, build_batch
 
 PARTITIONS = 6
 AHEAD_MS = 600_000

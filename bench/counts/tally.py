@@ -29,9 +29,14 @@ EVENTS: Final = {
 COPY_BYTES_MIN: Final = 8192
 """A smaller allocation is no copy of a batch."""
 
-_NOT_BROKERS: Final = ("raftlog/testing/", "partitions/testing/", "partitions/client/", "bench/")
+_NOT_BROKERS: Final = (
+    "raftlog/testing/",
+    "partitions/testing/",
+    "partitions/clients/kafka/",
+    "bench/",
+)
 _BROKERS: Final = ("raftlog/", "metadata/", "partitions/")
-_SHARED: Final = ("partitions/wire/", "partitions/records/", "raftlog/framing")
+_SHARED: Final = ("partitions/protocol/wire/", "partitions/protocol/records/", "raftlog/framing")
 _SYSTEM_MODULES: Final = ("posix", "_socket", "socket", "select", "fcntl")
 _NO_SYSTEM_CALLS: Final = ("fileno", "fspath")
 

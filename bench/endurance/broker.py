@@ -20,7 +20,7 @@ def shrink_catalogs() -> None:
     Usually it waits for some thirty segments, which are more than a run writes. The catalogs would
     then grow throughout the run, and nobody could tell that from a leak.
     """
-    from partitions.storage.tables import catalog  # It imports modules that may be compiled.
+    from partitions.broker.storage.tables import catalog  # It imports modules that may be compiled.
 
     catalog.SLACK_BYTES = 0
 

@@ -20,7 +20,7 @@ from statistics import median
 from bench.endurance.growth import CORES, LATENCY, SAMPLES_MIN, Points, Series, Trend
 from bench.endurance.plan import Plan
 from jepsen.reports.fault_windows import FaultWindow
-from partitions.replicas.preferred_leaders import CLIENTS_BACK_US
+from partitions.broker.replicas.preferred_leaders import CLIENTS_BACK_US
 
 PERIODS = 6
 MACHINE = "machine (% of all cores)"

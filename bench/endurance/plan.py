@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from partitions.replicas.preferred_leaders import CLIENTS_BACK_US
+from partitions.broker.replicas.preferred_leaders import CLIENTS_BACK_US
 
 EVENTS, STATES, ARCHIVE = "events", "states", "archive"
 RECORD_BYTES = 2048

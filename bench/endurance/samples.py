@@ -20,9 +20,9 @@ from bench.endurance.plan import STATES
 from bench.large.machine import core_ticks, idle_and_stolen
 from jepsen.clients.delays import DELAY_TOPIC, TARGET
 from jepsen.workloads import delay
-from partitions import wire
-from partitions.client import ANY, ClientError
-from partitions.client.sockets import run
+from partitions.clients.kafka import ANY, ClientError
+from partitions.clients.kafka.sockets import run
+from partitions.protocol import wire
 from raftlog.wal.recovery import SUFFIX as WAL_SUFFIX
 
 BACKUP = "backup"

@@ -23,9 +23,9 @@ from bench.goals.systems import System, Turn
 from bench.goals.tools import run_java
 from bench.rounds import Figures
 from cli.bench.reading import Batches, BenchReader
-from partitions.client import Client, TopicPartition, records
-from partitions.client.sockets import Sockets, run
-from partitions.records import Record, build_batch
+from partitions.clients.kafka import Client, TopicPartition, records
+from partitions.clients.kafka.sockets import Sockets, run
+from partitions.protocol.records import Record, build_batch
 
 TOPIC = "read"
 BATCH_RECORDS, FETCH_BATCHES = 64, 16

@@ -12,8 +12,7 @@ import trio
 
 from bench.frames import address
 from bench.isolation import writer
-from partitions import wire
-from partitions.client import (
+from partitions.clients.kafka import (
     Client,
     ClientError,
     CoordinatorDestination,
@@ -23,10 +22,11 @@ from partitions.client import (
     offsets,
     topics,
 )
-from partitions.client.retry import TRANSIENT
-from partitions.client.trio_sockets import TrioSockets, gather
-from partitions.errors import ErrorCode
-from partitions.wire import consumer_group_heartbeat as heartbeat
+from partitions.clients.kafka.retry import TRANSIENT
+from partitions.clients.kafka.trio_sockets import TrioSockets, gather
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.wire import consumer_group_heartbeat as heartbeat
 from raftlog.time_slices import slices
 
 PATIENCE_S = 120.0

@@ -15,8 +15,8 @@ from bench.frames import Connection, metadata
 from bench.large.report import Pause
 from jepsen.systems.quorate import Quorate
 from jepsen.systems.quorate_nodes import QUORATE
-from partitions import wire
-from partitions.client import ClientError
+from partitions.clients.kafka import ClientError
+from partitions.protocol import wire
 from raftlog import free_ports
 
 PATIENCE_S = 120.0

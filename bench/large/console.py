@@ -26,8 +26,8 @@ from bench.cluster import START_S, BenchCluster, cpu_of, free_port_range, runnin
 from bench.table import say
 from cli.input.values import Amount
 from metadata.input.units import BYTES
-from partitions.client import Client, TopicPartition, offsets, records, sockets, topics
-from partitions.records import Record, build_batch
+from partitions.clients.kafka import Client, TopicPartition, offsets, records, sockets, topics
+from partitions.protocol.records import Record, build_batch
 
 PARTITIONS, GROUPS, SEARCH_BYTES = 5000, 1000, 10**9
 SUBJECTS = 250

@@ -24,9 +24,9 @@ from bench.large.replay_clients import NEW, NEW_PARTITIONS, OneInFlight
 from bench.large.report import GB, Pause, Report, Sizes, progress
 from bench.large.slow_disk import evict
 from bench.large.sparse_segments import extend_logs
-from partitions import wire
-from partitions.records import Record, build_batch
-from partitions.storage import PartitionLog
+from partitions.broker.storage import PartitionLog
+from partitions.protocol import wire
+from partitions.protocol.records import Record, build_batch
 from raftlog.storage import Checkpoint
 from raftlog.types import Entry, EntryKind
 

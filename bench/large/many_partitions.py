@@ -19,7 +19,7 @@ from bench.large.brokers import ELECTIONS, PATIENCE_S, Brokers, heap_mib
 from bench.large.machine import core_shares
 from bench.large.report import Report, Sizes, progress
 from cli.bench.producing import Deliveries
-from partitions.replicas.preferred_leaders import CLIENTS_BACK_US
+from partitions.broker.replicas.preferred_leaders import CLIENTS_BACK_US
 
 TOPICS = [f"many-{number}" for number in range(10)]
 POLL_S = 0.25

@@ -13,19 +13,19 @@ from pathlib import Path
 from random import Random, SystemRandom
 from typing import NamedTuple
 
-from partitions.records import Record, build_batch
-from partitions.recover.copies import opened
-from partitions.storage import PartitionLog, sidecar
-from partitions.storage.config import segment_name
-from partitions.storage.log.partition_log import POINTS_PER_RECORD
-from partitions.storage.offset_index import POINT_BYTES, START, IndexPoint, SparseIndex
-from partitions.storage.segment import Segment
-from partitions.storage.snapshot_manifest import encode_states
-from partitions.storage.states.log_states import StatesSnapshot
-from partitions.storage.syncing import encode_detail
-from partitions.storage.tables.catalog import CATALOG_NAME, CatalogRow, encode_row
-from partitions.storage.tables.pages import CHECKSUM_MASK, NONE_BELOW, PAGE, checksum_of
-from partitions.storage.tables.segment_tables import PAGE_BYTES
+from partitions.broker.recover.copies import opened
+from partitions.broker.storage import PartitionLog, sidecar
+from partitions.broker.storage.log.partition_log import POINTS_PER_RECORD
+from partitions.broker.storage.offset_index import POINT_BYTES, START, IndexPoint, SparseIndex
+from partitions.broker.storage.segment import Segment
+from partitions.broker.storage.snapshot_manifest import encode_states
+from partitions.broker.storage.states.log_states import StatesSnapshot
+from partitions.broker.storage.syncing import encode_detail
+from partitions.broker.storage.tables.catalog import CATALOG_NAME, CatalogRow, encode_row
+from partitions.broker.storage.tables.pages import CHECKSUM_MASK, NONE_BELOW, PAGE, checksum_of
+from partitions.broker.storage.tables.segment_tables import PAGE_BYTES
+from partitions.protocol.log_config import segment_name
+from partitions.protocol.records import Record, build_batch
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import read_properties
 from raftlog.storage import Checkpoint

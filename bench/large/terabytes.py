@@ -14,8 +14,8 @@ from bench.large.brokers import Brokers, heap_mib
 from bench.large.growth import cold_start
 from bench.large.report import GB, Report, Sizes
 from bench.large.sparse_segments import BATCH_BYTES, Probe, generate
-from partitions import wire
-from partitions.records import parse_header
+from partitions.protocol import wire
+from partitions.protocol.records import parse_header
 
 TOPIC, PARTITIONS = "terabytes", 10
 FETCH_VERSION, LIST_VERSION = 11, 5

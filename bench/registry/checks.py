@@ -7,7 +7,8 @@ from confluent_kafka import Producer
 from bench.cluster import BenchCluster, client, delete_topics, topic_on
 from bench.rounds import Figures, in_turn
 from bench.table import say
-from partitions.registry import records, topic
+from partitions.clients.registry import topic
+from partitions.protocol.schemas import records
 
 SECONDS = 2.5
 PARTITIONS = 6

@@ -18,7 +18,8 @@ from confluent_kafka import Producer
 from bench.cluster import BenchCluster, cpu_of, topic_on
 from bench.registry.load import answered, request
 from bench.table import say
-from partitions.registry import records, topic
+from partitions.clients.registry import topic
+from partitions.protocol.schemas import records
 from raftlog.addresses import Address
 
 SUBJECTS = int(os.environ.get("SUBJECTS", "10000"))

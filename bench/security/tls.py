@@ -15,7 +15,7 @@ from bench.frames import frame
 from bench.rounds import Figures, in_turn
 from bench.security.listener import HOST, Secured
 from bench.table import say
-from partitions import wire
+from partitions.protocol import wire
 
 ROUNDS = 5
 SECONDS = 2.0

@@ -29,8 +29,8 @@ import trio
 import metadata
 from bench.store.meta import Members
 from bench.table import say
-from metadata.host.member import LocalStore
-from metadata.host.opening import open_store
+from metadata.store.host.member import LocalStore
+from metadata.store.host.opening import open_store
 from metadata.store.state.packing import ROW_BYTES
 from raftlog import free_ports, launcher
 

@@ -11,9 +11,9 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from bench.large.brokers import Brokers
 from bench.large.report import GB, Report, progress
 from bench.tiered.setting import TIERED, Sizes, connected, fill, running, tiers
-from partitions.client import TopicPartition, configs, topics
-from partitions.client.configs import ConfigOwnerType
-from partitions.client.sockets import run
+from partitions.clients.kafka import TopicPartition, configs, topics
+from partitions.clients.kafka.configs import ConfigOwnerType
+from partitions.clients.kafka.sockets import run
 
 TOPIC = "large"
 SEGMENTS = 100

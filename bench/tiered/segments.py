@@ -17,11 +17,11 @@ from bench.large.growth import Start, cold_start
 from bench.large.report import Report
 from bench.large.sparse_segments import extend_logs
 from bench.tiered.setting import TIERED, Sizes, running, tiers
-from metadata.settings.tiering import RESTORE_FROM, RESTORE_OFFSETS
-from partitions.storage import PartitionLog
-from partitions.storage.remote.segments import PAGE_ROWS, RemoteSegment
-from partitions.storage.remote.tier import Uploaded
-from partitions.storage.states.controls import encode_tiering
+from metadata.cluster.settings.tiering import RESTORE_FROM, RESTORE_OFFSETS
+from partitions.broker.storage import PartitionLog
+from partitions.broker.storage.remote.segments import PAGE_ROWS, RemoteSegment
+from partitions.broker.storage.remote.tier import Uploaded
+from partitions.broker.storage.states.controls import encode_tiering
 from raftlog.storage import Checkpoint
 from raftlog.types import Entry, EntryKind
 from tests.s3_server import S3Server

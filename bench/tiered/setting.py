@@ -13,10 +13,10 @@ from confluent_kafka import Producer
 from bench.large import brokers
 from bench.large.brokers import Brokers
 from cli.bench.producing import Deliveries
-from partitions.client import Client
-from partitions.client.sockets import Sockets, run
-from partitions.tools.admin.tiering.states import rows_with_tiers
-from partitions.tools.admin.topics import TierState
+from partitions.clients.kafka import Client
+from partitions.clients.kafka.sockets import Sockets, run
+from partitions.clients.tools.admin.tiering.states import rows_with_tiers
+from partitions.clients.tools.admin.topics import TierState
 from tests import s3_server
 from tests.s3_server import S3Server
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from cli.bench.plan import MeasurementLength
 from cli.bench.statistics import Timeline
-from partitions.tools.librdkafka.clients import told
+from partitions.clients.tools.librdkafka.clients import told
 
 if TYPE_CHECKING:
     from confluent_kafka import KafkaError, Message, Producer

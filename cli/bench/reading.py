@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
-from partitions import wire
-from partitions.client import Address, Client, ClientError, LeaderDestination, TopicPartition
-from partitions.client.sockets import THREADS_MAX
-from partitions.errors import ErrorCode
-from partitions.records import HEADER_BYTES, BatchHeader, parse_header
-from partitions.records.header import MAGIC_AT, check_magic
+from partitions.clients.kafka import Address, Client, ClientError, LeaderDestination, TopicPartition
+from partitions.clients.kafka.sockets import THREADS_MAX
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import HEADER_BYTES, BatchHeader, parse_header
+from partitions.protocol.records.header import MAGIC_AT, check_magic
 
 WAIT_MS: Final = 100
 RESPONSE_BYTES: Final = 16 * 2**20

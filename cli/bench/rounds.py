@@ -27,18 +27,18 @@ from cli.bench.producing import LOOK_S, PATIENCE_S, Look, Produced
 from cli.bench.reading import Batches, BenchReader
 from cli.bench.topics import BenchTopic, offsets, topic_for
 from cli.terminal.output import note
-from partitions import errors
-from partitions.client import Client
-from partitions.client.offsets import EARLIEST, LATEST
-from partitions.client.sockets import Sockets
-from partitions.records import iter_records
-from partitions.tools.admin import connecting
-from partitions.tools.admin.connecting import complete
-from partitions.tools.errors import Failed, TimedOut
-from partitions.tools.librdkafka import clients
-from partitions.tools.notices import SILENT_S, ProgressReporter
-from partitions.tools.target import Target
-from partitions.tools.threads import run_in_background, started
+from partitions.clients.kafka import Client
+from partitions.clients.kafka.offsets import EARLIEST, LATEST
+from partitions.clients.kafka.sockets import Sockets
+from partitions.clients.tools.admin import connecting
+from partitions.clients.tools.admin.connecting import complete
+from partitions.clients.tools.errors import Failed, TimedOut
+from partitions.clients.tools.librdkafka import clients
+from partitions.clients.tools.notices import SILENT_S, ProgressReporter
+from partitions.clients.tools.target import Target
+from partitions.clients.tools.threads import run_in_background, started
+from partitions.protocol import errors
+from partitions.protocol.records import iter_records
 
 PACED_SETTINGS: Final = {**producing.SETTINGS, "max.in.flight.requests.per.connection": 5}
 """At a fixed rate, the producer has at most five requests in flight, as Java's has.

@@ -11,13 +11,13 @@ from typing import Final, NamedTuple
 from cli.bench.plan import BenchPlan
 from cli.terminal.output import note
 from metadata.input.text import hint
-from partitions.client import Client, ClientError, LeaderDestination, TopicPartition, topics
-from partitions.client.offsets import list_offsets
-from partitions.client.routing import why_no_leader
-from partitions.errors import ErrorCode
-from partitions.tools.admin.connecting import complete, doing, failure, told
-from partitions.tools.admin.topic_partitions import no_topic
-from partitions.tools.errors import Denied
+from partitions.clients.kafka import Client, ClientError, LeaderDestination, TopicPartition, topics
+from partitions.clients.kafka.offsets import list_offsets
+from partitions.clients.kafka.routing import why_no_leader
+from partitions.clients.tools.admin.connecting import complete, doing, failure, told
+from partitions.clients.tools.admin.topic_partitions import no_topic
+from partitions.clients.tools.errors import Denied
+from partitions.protocol.errors import ErrorCode
 
 PREFIX: Final = "quorate-bench-"
 REPLICAS: Final = 3

@@ -9,5 +9,5 @@ A module holds a click command or group, whose help text ends with an example, a
 arguments and result. Heavy imports (confluent-kafka, trio, the broker) are made inside the
 functions, so that `--help` stays fast. Commands share the options of `cli.shared_options`, and
 print with `cli.terminal.output`. The operations that they run, and their errors, are defined in
-`partitions.tools`.
+`partitions.clients.tools`.
 """

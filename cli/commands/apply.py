@@ -20,7 +20,7 @@ from cli.shared_options import (
 from cli.terminal.output import echo, emit_rows
 
 if TYPE_CHECKING:
-    from partitions.tools.apply.declarations import Difference
+    from partitions.clients.tools.apply.declarations import Difference
 
 
 @click.command(epilog="Example: quorate apply topics.toml --dry-run")
@@ -63,8 +63,8 @@ def apply(
     [schemas.orders-value]
     file = "order.avsc"
     """
-    from partitions.tools.apply.applying import apply_declarations
-    from partitions.tools.apply.file import read_declarations
+    from partitions.clients.tools.apply.applying import apply_declarations
+    from partitions.clients.tools.apply.file import read_declarations
 
     declared = read_declarations(file)._replace(accepts_moved_keys=accepts_moved_keys)
     if max_replicas is not None:

@@ -9,10 +9,10 @@ import click
 from cli.input.completion import complete_brokers
 from cli.shared_options import Target, output_option, target_options, wait_option
 from cli.terminal.output import echo, emit_json, note
-from partitions.tools.errors import Failed
+from partitions.clients.tools.errors import Failed
 
 if TYPE_CHECKING:
-    from partitions.client import Client
+    from partitions.clients.kafka import Client
 
 
 @click.command(
@@ -43,10 +43,10 @@ def can_stop(
     The check reserves nothing, so stop only one broker at a time. It warns if the broker's
     certificate expires or its file is broken, which does not change the exit code.
     """
-    from partitions.stop_risks import by_reason
-    from partitions.tools.admin.broker_views import certificate_warnings
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.redundancy import TOO_FEW_REPLICAS, Risk, risks
+    from partitions.clients.tools.admin.broker_views import certificate_warnings
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.redundancy import TOO_FEW_REPLICAS, Risk, risks
+    from partitions.protocol.stop_risks import by_reason
 
     async def check(client: Client) -> tuple[list[Risk], list[str]]:
         found = await risks(client, broker, wait_s, strict=not ignore_unreplicated)

@@ -13,12 +13,12 @@ from cli.input.completion import complete_topics
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, show_failure, table_lines
 from metadata.input.partition_names import shortened
-from partitions.tools.errors import Failed, Incomplete, TimedOut, Unreachable
-from partitions.tools.words import duration, number, size
+from partitions.clients.tools.errors import Failed, Incomplete, TimedOut, Unreachable
+from partitions.clients.tools.words import duration, number, size
 
 if TYPE_CHECKING:
-    from partitions.client import Client
-    from partitions.tools.admin.clients import ClientListing, ClientRow, TopicRate
+    from partitions.clients.kafka import Client
+    from partitions.clients.tools.admin.clients import ClientListing, ClientRow, TopicRate
 
 COLUMNS: Final = {
     "user": "USER",
@@ -78,7 +78,7 @@ def list_clients(
     Needs DESCRIBE on the cluster. Exits with 1 if a broker is down or of an earlier release; the
     clients of the others are listed.
     """
-    from partitions.tools.admin.connecting import run
+    from partitions.clients.tools.admin.connecting import run
 
     found = run(target, _selected, topic, user)
     while True:
@@ -100,8 +100,8 @@ def list_clients(
 
 
 async def _selected(client: Client, topic: str | None, user: str | None) -> ClientListing:
-    from partitions.tools.admin import clients
-    from partitions.tools.admin.topic_partitions import why_unlisted
+    from partitions.clients.tools.admin import clients
+    from partitions.clients.tools.admin.topic_partitions import why_unlisted
 
     found = await clients.collect(client)
     rows = found.rows if topic is None else clients.of_topic(found.rows, topic)
@@ -136,7 +136,7 @@ def _emit_table(found: ClientListing, watch: bool, *, has_all_groups: bool) -> N
 
 
 def _cells(row: ClientRow, has_all_groups: bool) -> dict[str, str | None]:
-    from partitions.tools.admin.clients import names
+    from partitions.clients.tools.admin.clients import names
 
     new = row["new_connections_per_s"]
     groups_max = len(row["groups"]) if has_all_groups else GROUPS_SHOWN

@@ -26,8 +26,8 @@ from cli.shared_options import (
     target_options,
 )
 from cli.terminal.output import echo, emit_json, flush_stdout, note
-from partitions.tools import extras
-from partitions.tools.errors import Invalid
+from partitions.clients.tools import extras
+from partitions.clients.tools.errors import Invalid
 
 if TYPE_CHECKING:
     from cli.servers.console.oidc.flow import SingleSignOn
@@ -156,7 +156,7 @@ def console(
     from cli.servers.web import running, server
     from cli.servers.web.access_token import token_of
     from cli.servers.web.logins import Logins
-    from partitions.tools import notices
+    from partitions.clients.tools import notices
     from raftlog.host.faults import keep_running
 
     logins = Logins(target, access_token=token_of(listener, target, uses_registry=True))
@@ -209,9 +209,9 @@ def _sign_on(settings: OidcSettings, logins: Logins) -> SingleSignOn:
 async def _greet(logins: Logins) -> None:
     """Contact a broker once, so that a wrong address or TLS setting fails in the terminal and not
     only in the browser."""
-    from partitions import wire
-    from partitions.client import ANY, ClientError
-    from partitions.tools.admin.connecting import failure
+    from partitions.clients.kafka import ANY, ClientError
+    from partitions.clients.tools.admin.connecting import failure
+    from partitions.protocol import wire
 
     with closing(logins.anonymous.client) as client:
         try:

@@ -33,8 +33,8 @@ from cli.shared_options import (
 )
 from cli.terminal.output import note, require_stdout
 from metadata.input.units import MILLISECONDS
-from partitions.tools.errors import Invalid
-from partitions.tools.words import noun_for
+from partitions.clients.tools.errors import Invalid
+from partitions.clients.tools.words import noun_for
 
 _STARTS = {"earliest": "earliest", "beginning": "earliest", "latest": "latest", "end": "latest"}
 

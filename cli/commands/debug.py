@@ -14,7 +14,7 @@ from cli.input.paths import InputFile, UserPath
 from cli.input.values import Mebibytes
 from cli.shared_options import Address, Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_rows, note
-from partitions.tools.errors import Failed, PreconditionFailed
+from partitions.clients.tools.errors import Failed, PreconditionFailed
 
 if TYPE_CHECKING:
     from cli.debug_bundle.collector import BundleRequest, Found
@@ -32,7 +32,7 @@ class AdminUrl(ParamType[Address]):
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> Address:
-        from partitions.tools.admin_port import address_of
+        from partitions.clients.tools.admin_port import address_of
 
         found = value if isinstance(value, Address) else address_of(value)
         if found is None:
@@ -185,14 +185,14 @@ def _write(
 
 def cluster_of(found: Found) -> str | None:
     """Return the cluster id from the first broker that reported one, or None."""
-    from partitions.tools.admin.broker_views import BrokerView
+    from partitions.clients.tools.admin.broker_views import BrokerView
 
     views = (answer for answer in found.values() if isinstance(answer, BrokerView))
     return next((view.cluster_id for view in views if view.cluster_id), None)
 
 
 def _exit_code(found: Found, missing: list[dict[str, str]]) -> ExitCode:
-    from partitions.tools.admin.broker_views import require_view
+    from partitions.clients.tools.admin.broker_views import require_view
 
     try:
         require_view(found)

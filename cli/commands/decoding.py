@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.shared_options import Target, is_given
-from partitions.tools.errors import Invalid
+from partitions.clients.tools.errors import Invalid
 
 if TYPE_CHECKING:
     from cli.records.decoding import Decoding

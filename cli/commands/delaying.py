@@ -16,9 +16,9 @@ import click
 from cli.records.parsing import Outgoing, RecordFields
 from cli.shared_options import Command, Target, passed_as
 from cli.terminal.output import note
-from metadata.settings.delays import DELAY_PREFIX
-from partitions.tools.errors import Invalid
-from partitions.tools.words import duration
+from metadata.cluster.settings.delays import DELAY_PREFIX
+from partitions.clients.tools.errors import Invalid
+from partitions.clients.tools.words import duration
 
 HEADERS = ("deliver-at", "deliver-after")
 
@@ -67,7 +67,7 @@ def _delay(given: dict[str, Any]) -> DelayOptions | None:
     after, at = given.pop("delay_text"), given.pop("at_text")
     if after is None and at is None:
         return None
-    from partitions.delays.times import DELIVER_AFTER, DELIVER_AT, after_ms, at_ms
+    from partitions.broker.delays.times import DELIVER_AFTER, DELIVER_AT, after_ms, at_ms
 
     option, name = ("--delay", DELIVER_AFTER) if at is None else ("--at", DELIVER_AT)
     value = os.fsencode(after if at is None else at)
@@ -97,8 +97,8 @@ def delay_topic_for(
     With `creates`, a missing delay topic is created. Raises Invalid if the delay exceeds the delay
     topic's delay.max.ms.
     """
-    from partitions.tools.admin import delays
-    from partitions.tools.admin.connecting import run
+    from partitions.clients.tools.admin import delays
+    from partitions.clients.tools.admin.connecting import run
 
     delay_topics = run(target, delays.delay_topics_of, topic)
     if not delay_topics and not creates:
@@ -125,8 +125,8 @@ def warn_of_idle_headers(topic: str, headers: Iterable[tuple[str, str]], target:
     names = [name for name, _ in headers if name in HEADERS]
     if not names:
         return
-    from partitions.tools.admin import delays
-    from partitions.tools.admin.connecting import run
+    from partitions.clients.tools.admin import delays
+    from partitions.clients.tools.admin.connecting import run
 
     if all(delay_topic.name != topic for delay_topic in run(target, delays.delay_topics_of, topic)):
         note(

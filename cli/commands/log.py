@@ -16,13 +16,13 @@ from cli.input.partitions import PartitionSelectionType
 from cli.input.paths import UserPath
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_rows, note
-from partitions.tools.admin.topic_partitions import PartitionSelection
-from partitions.tools.errors import Denied, PreconditionFailed
-from partitions.tools.words import size
+from partitions.clients.tools.admin.topic_partitions import PartitionSelection
+from partitions.clients.tools.errors import Denied, PreconditionFailed
+from partitions.clients.tools.words import size
 
 if TYPE_CHECKING:
     from cli.offline.dump.lines import DumpLine
-    from partitions.tools.admin.log_dirs import LogDirRow
+    from partitions.clients.tools.admin.log_dirs import LogDirRow
 
 _BROKERS = {
     "id": "BROKER",
@@ -81,9 +81,9 @@ def dirs(
     them. JSON always lists every replica. Exits with 1 unless all brokers respond and no replica is
     offline.
     """
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.log_dirs import collect, without_copies
-    from partitions.tools.admin.topic_partitions import why_unlisted
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.log_dirs import collect, without_copies
+    from partitions.clients.tools.admin.topic_partitions import why_unlisted
 
     rows = run(target, collect, topics)
     if output == "json":
@@ -97,7 +97,7 @@ def dirs(
 
 
 def _emit_tables(rows: list[LogDirRow], partitions: bool) -> None:
-    from partitions.tools.admin.log_dirs import topic_sizes
+    from partitions.clients.tools.admin.log_dirs import topic_sizes
 
     emit_rows("table", _with_units(rows), _BROKERS)
     if partitions:

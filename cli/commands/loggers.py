@@ -7,7 +7,7 @@ import click
 from cli.input.completion import complete_brokers
 from cli.shared_options import Setting, Target, output_option, target_options
 from cli.terminal.output import emit_rows
-from partitions.tools.errors import Incomplete, Invalid
+from partitions.clients.tools.errors import Incomplete, Invalid
 
 
 @click.command(epilog="Example: quorate broker loggers kafka.request.logger=DEBUG --broker 1")
@@ -44,8 +44,8 @@ def loggers(
 
     If a broker does not respond, the command still changes the others, and then fails.
     """
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.loggers import set_and_list
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.loggers import set_and_list
 
     changes: dict[str, str | None] = {name: _kafkas_name(level) for name, level in levels}
     changes |= dict.fromkeys(reset)

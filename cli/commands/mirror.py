@@ -21,8 +21,8 @@ from cli.shared_options import (
     wait_option,
 )
 from cli.terminal.output import echo, emit_json, emit_rows, note
-from partitions.tools import destination
-from partitions.tools.errors import Differs, Failed, Invalid, TimedOut
+from partitions.clients.tools import destination
+from partitions.clients.tools.errors import Differs, Failed, Invalid, TimedOut
 
 if TYPE_CHECKING:
     from cli.copying.mirrors import Document, Pair
@@ -188,7 +188,7 @@ def status(output: str, pair: Pair) -> None:
     `quorate mirror promote --dry-run` to check that the clusters are equal.
     """
     from cli.copying import mirrors, running
-    from partitions.tools.security.collector import warn_of_ignored_groups
+    from partitions.clients.tools.security.collector import warn_of_ignored_groups
 
     found, differences = running.run(partial(mirrors.compare, pair))
     emit_rows(output, [each._asdict() for each in found.partitions], COLUMNS)
@@ -257,7 +257,7 @@ def promote(
     4 if the source is still in use or differs after --wait. In these cases nothing is opened.
     """
     from cli.copying import mirrors, running
-    from partitions.tools.security.collector import warn_of_ignored_groups
+    from partitions.clients.tools.security.collector import warn_of_ignored_groups
 
     if pair.source is None and not force:
         raise Invalid("give the source's address with --from", "if it is lost, use --force")

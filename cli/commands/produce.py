@@ -44,9 +44,9 @@ from cli.terminal.output import emit_json, note
 from metadata.input.dates import EVIDENT_SECONDS, iso
 from metadata.input.files import RECORDS, InvalidFile
 from metadata.input.units import BYTES, MILLISECONDS
-from partitions.tools.admin.error_codes import type_of
-from partitions.tools.admin.topic_partitions import creation_advice, no_partition
-from partitions.tools.errors import (
+from partitions.clients.tools.admin.error_codes import type_of
+from partitions.clients.tools.admin.topic_partitions import creation_advice, no_partition
+from partitions.clients.tools.errors import (
     AuthenticationFailed,
     Failed,
     Incomplete,
@@ -55,10 +55,10 @@ from partitions.tools.errors import (
     Terminated,
     TimedOut,
 )
-from partitions.tools.librdkafka import clients
-from partitions.tools.librdkafka.logins import FailedLogins
-from partitions.tools.notices import ProgressReporter, waiting
-from partitions.tools.words import noun_for
+from partitions.clients.tools.librdkafka import clients
+from partitions.clients.tools.librdkafka.logins import FailedLogins
+from partitions.clients.tools.notices import ProgressReporter, waiting
+from partitions.clients.tools.words import noun_for
 
 if TYPE_CHECKING:
     from confluent_kafka import KafkaError, Message, Producer
@@ -408,11 +408,11 @@ def _can_be_idempotent(target: Target) -> bool:
 def _encoders(topic: str, chosen: dict[str, tuple[str, str | None]], target: Target) -> Schemas:
     if not chosen:
         return {}
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.subjects import final_topic
-    from partitions.tools.registry_client.client import RegistryClient
-    from partitions.tools.registry_client.connecting import registry_of
-    from partitions.tools.registry_client.encoding import RegistryEncoder
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.subjects import final_topic
+    from partitions.clients.tools.registry_client.client import RegistryClient
+    from partitions.clients.tools.registry_client.connecting import registry_of
+    from partitions.clients.tools.registry_client.encoding import RegistryEncoder
 
     client, topic = RegistryClient(registry_of(target)), run(target, final_topic, topic)
     return {

@@ -24,11 +24,11 @@ from cli.shared_options import (
     wait_option,
 )
 from cli.terminal.output import emit_json, emit_record, emit_rows, note
-from partitions.tools.errors import ClusterUnavailable, Failed, Invalid, NotFound, TimedOut
+from partitions.clients.tools.errors import ClusterUnavailable, Failed, Invalid, NotFound, TimedOut
 
 if TYPE_CHECKING:
     from metadata.cluster.decisions.balance import TopicAndPartition
-    from partitions.tools.admin.reassignments.moving import ClusterLayout, MovingRow
+    from partitions.clients.tools.admin.reassignments.moving import ClusterLayout, MovingRow
 
 COLUMNS = {
     "topic": "TOPIC",
@@ -128,9 +128,9 @@ def reassign(
     Exits with 0 when everything has moved. Exits with 4 if some partitions have not moved after
     --wait, and prints them.
     """
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import balance, moving
-    from partitions.tools.admin.reassignments.files import read_plan, to_document
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.reassignments import balance, moving
+    from partitions.clients.tools.admin.reassignments.files import read_plan, to_document
 
     moves = not (cancel or listing or export or verify)
     if cancel + listing + export + verify + execute > 1 or (verify and file is None):
@@ -198,8 +198,8 @@ def _preview(
     *,
     cancel: bool,
 ) -> None:
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import moving, pending_operations
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.reassignments import moving, pending_operations
 
     if cancel:
         emit_rows(output, run(target, moving.list_moving, set(plan)), COLUMNS)
@@ -232,8 +232,8 @@ def _begin(
 ) -> None:
     """Send the reassignments, and warn of each decommission or replacement that they have
     cancelled."""
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import moving, pending_operations
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.reassignments import moving, pending_operations
 
     if not changes:
         note("quorate: none of these partitions is moving")
@@ -251,8 +251,8 @@ def _begin(
 
 
 def _warn_of_two_replicas(plan: Mapping[TopicAndPartition, Sequence[int]], target: Target) -> None:
-    from partitions.tools.admin import two_replicas
-    from partitions.tools.admin.connecting import run
+    from partitions.clients.tools.admin import two_replicas
+    from partitions.clients.tools.admin.connecting import run
 
     topics = sorted({topic for (topic, _), nodes in plan.items() if len(nodes) == 2})
     if topics:
@@ -270,8 +270,8 @@ def _check_names(name: str | None, file: Path | None, *, has_plan: bool, needs_n
 
 
 def _require_topics(names: list[str], there: ClusterLayout, target: Target) -> None:
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.topic_partitions import require_listed
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.topic_partitions import require_listed
 
     listed = {topic for topic, _ in there.replicas}
     if not listed.issuperset(names):
@@ -324,7 +324,7 @@ def _require_existing(
     The controller accepts each partition separately, so a mistake would otherwise leave the plan
     partly applied.
     """
-    from partitions.tools.admin.configs import no_broker
+    from partitions.clients.tools.admin.configs import no_broker
 
     for (topic, number), nodes in plan.items():
         if (topic, number) not in there.replicas:
@@ -365,8 +365,8 @@ def _turned(nodes: list[int], by: int) -> list[int]:
 def _finish(
     topic_partitions: set[TopicAndPartition], target: Target, wait_s: float, output: str
 ) -> None:
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import moving
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.reassignments import moving
 
     left = run(target, moving.wait, topic_partitions, wait_s)
     rows = _show_left(left, target, output)
@@ -379,8 +379,8 @@ def _finish(
 
 
 def _show_left(left: set[TopicAndPartition], target: Target, output: str) -> list[MovingRow]:
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import moving
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.reassignments import moving
 
     rows = run(target, moving.list_moving, left, with_waiting=True) if left else []
     if rows or output == "json":
@@ -389,7 +389,7 @@ def _show_left(left: set[TopicAndPartition], target: Target, output: str) -> lis
 
 
 def _warn_of_lost_replicas(broker: int, there: ClusterLayout) -> None:
-    from partitions.tools.admin.reassignments import lost_replicas
+    from partitions.clients.tools.admin.reassignments import lost_replicas
 
     if advice := lost_replicas.advice(broker, there):
         note(f"quorate: warning: {advice}")
@@ -404,9 +404,9 @@ def _fulfil(
     For a decommission or a replacement, also wait until the brokers' key-value store no longer
     needs the broker.
     """
-    from partitions.tools.admin import voters
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import pending_operations
+    from partitions.clients.tools.admin import voters
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.reassignments import pending_operations
 
     left, failure = run(target, pending_operations.fulfil, kind, broker, wait_s, successor)
     if failure is None and kind != pending_operations.RE_REPLICATE:
@@ -433,8 +433,8 @@ def decommission(broker: int, wait_s: float, dry_run: bool, output: str, target:
     Exits with 0 when the broker has no partitions, and the brokers' key-value store no longer needs
     it. Exits with 4 if that is not so after --wait, and prints the remaining partitions.
     """
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import balance, moving, pending_operations
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.reassignments import balance, moving, pending_operations
 
     there = run(target, moving.layout_with, broker)
     _warn_of_lost_replicas(broker, there)
@@ -475,8 +475,8 @@ def replace(
     Exits with 0 when the new broker has everything. Exits with 4 if partitions are still missing
     after --wait, and prints them. Repeat the command to keep waiting.
     """
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import balance, moving, pending_operations
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.reassignments import balance, moving, pending_operations
 
     if dry_run or not run(
         target, pending_operations.is_pending, pending_operations.REPLACE, broker, [successor]
@@ -520,9 +520,13 @@ def re_replicate(
     Exits with 0 when the broker has all its partitions. Exits with 4 if some are still missing
     after --wait, and prints them. Exits with 1 if those partitions have no majority to copy from.
     """
-    from partitions.client.pending_operations import request
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import lost_replicas, moving, pending_operations
+    from partitions.clients.kafka.pending_operations import request
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.reassignments import (
+        lost_replicas,
+        moving,
+        pending_operations,
+    )
 
     there = run(target, moving.layout_with, broker)
     if advice := lost_replicas.advice(broker, there):
@@ -557,8 +561,8 @@ def remove(broker: int, dry_run: bool, output: str, target: Target) -> None:
     The broker must have no partitions, and no vote in the metadata quorum.
     `quorate broker decommission` moves both to other brokers.
     """
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import lost_replicas, moving
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.reassignments import lost_replicas, moving
 
     try:
         run(target, moving.check_removal if dry_run else moving.unregister, broker)

@@ -16,10 +16,10 @@ from cli.commands.listening import listener_options
 from cli.servers.web.listener import WebListener
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, flush_stdout
-from partitions.tools import extras
+from partitions.clients.tools import extras
 
 if TYPE_CHECKING:
-    from partitions.registry.state import RegistryState
+    from partitions.protocol.schemas.state import RegistryState
 
 
 @click.group()

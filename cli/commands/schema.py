@@ -25,13 +25,13 @@ from cli.shared_options import (
 )
 from cli.terminal.output import echo, emit_bytes, emit_json, emit_record, emit_rows, note
 from metadata.input.text import hint
-from partitions.registry import names, review
-from partitions.registry.codes import RegistryRefusal
-from partitions.registry.formats import LEVELS, TYPES, MissingLibrary
-from partitions.tools.admin import connecting
-from partitions.tools.errors import Failed, Invalid, PreconditionFailed
-from partitions.tools.notices import ProgressReporter
-from partitions.tools.registry_client.client import (
+from partitions.clients.registry import review
+from partitions.clients.registry.codes import RegistryRefusal
+from partitions.clients.registry.formats import LEVELS, TYPES, MissingLibrary
+from partitions.clients.tools.admin import connecting
+from partitions.clients.tools.errors import Failed, Invalid, PreconditionFailed
+from partitions.clients.tools.notices import ProgressReporter
+from partitions.clients.tools.registry_client.client import (
     NO_SUBJECT,
     NO_VERSION,
     RegistryClient,
@@ -40,10 +40,11 @@ from partitions.tools.registry_client.client import (
     SchemaImport,
     reasons_in,
 )
-from partitions.tools.registry_client.connecting import registry_of
-from partitions.tools.registry_client.files import read_schema
-from partitions.tools.registry_client.proto_tree import read_tree
-from partitions.tools.registry_client.serdes import subject_and_version
+from partitions.clients.tools.registry_client.connecting import registry_of
+from partitions.clients.tools.registry_client.files import read_schema
+from partitions.clients.tools.registry_client.proto_tree import read_tree
+from partitions.clients.tools.registry_client.serdes import subject_and_version
+from partitions.protocol.schemas import names
 
 COLUMNS: Final = {"subject": "SUBJECT", "version": "VERSION", "id": "ID", "type": "TYPE"}
 _ALREADY_DELETED: Final = (40404, 40406)

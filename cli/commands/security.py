@@ -29,9 +29,9 @@ def check(ctx: click.Context, output: str, target: Target) -> None:
     the brokers' certificates, the command connects without a client certificate, so the brokers'
     logs may show refused connections.
     """
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.security.collector import collect
-    from partitions.tools.security.rules import findings
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.security.collector import collect
+    from partitions.clients.tools.security.rules import findings
 
     found = findings(run(target, collect))
     rows = [each._asdict() for each in found]

@@ -24,9 +24,9 @@ from cli.shared_options import (
 )
 from cli.sql.startup import import_libraries
 from cli.terminal.interrupts import Interrupts
-from partitions.tools import extras
-from partitions.tools.errors import Invalid
-from partitions.tools.tables.options import FORMATS, ON_ERRORS, SAMPLE, TableOptions
+from partitions.clients.tools import extras
+from partitions.clients.tools.errors import Invalid
+from partitions.clients.tools.tables.options import FORMATS, ON_ERRORS, SAMPLE, TableOptions
 
 _OF_FILES = ("json", "csv", "parquet")
 _OFFSET = click.IntRange(0, 2**63 - 1)
@@ -133,7 +133,7 @@ def sql(
     if query in sys.argv:  # Otherwise, a program has called `cli.main.main`.
         import_libraries()
     from cli.sql import results
-    from partitions.tools.tables.query import run_query
+    from partitions.clients.tools.tables.query import run_query
 
     with nullcontext() if file is None else results.when_whole(file) as draft:
         write = partial(results.write, output=output, file=draft, for_spreadsheet=spreadsheet)

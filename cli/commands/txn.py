@@ -15,7 +15,7 @@ from cli.input.values import Seconds
 from cli.shared_options import Target, dry_run_option, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 from metadata.input.text import hint, printable
-from partitions.client import (
+from partitions.clients.kafka import (
     NO_RETRY,
     Client,
     ClientError,
@@ -25,12 +25,11 @@ from partitions.client import (
     transactions,
     visibility,
 )
-from partitions.client.transactions import DescribedTransaction, Hanging, OpenTransaction
-from partitions.errors import ErrorCode
-from partitions.tools.admin.cluster_description import brokers
-from partitions.tools.admin.connecting import doing, retold, run, silent, told
-from partitions.tools.admin.error_codes import type_of
-from partitions.tools.errors import (
+from partitions.clients.kafka.transactions import DescribedTransaction, Hanging, OpenTransaction
+from partitions.clients.tools.admin.cluster_description import brokers
+from partitions.clients.tools.admin.connecting import doing, retold, run, silent, told
+from partitions.clients.tools.admin.error_codes import type_of
+from partitions.clients.tools.errors import (
     BadReference,
     ClusterUnavailable,
     Denied,
@@ -40,6 +39,7 @@ from partitions.tools.errors import (
     NotFound,
     TimedOut,
 )
+from partitions.protocol.errors import ErrorCode
 
 MAX_TIMEOUT = "transaction.max.timeout.ms"
 T = TypeVar("T")

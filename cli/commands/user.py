@@ -18,8 +18,8 @@ from metadata.cluster.scram_credentials import (
     ScramMechanism,
 )
 from metadata.input.text import hint
-from partitions.tools.errors import AlreadyExists, Failed, NotFound
-from partitions.tools.words import counted
+from partitions.clients.tools.errors import AlreadyExists, Failed, NotFound
+from partitions.clients.tools.words import counted
 
 GENERATED_BYTES = 18
 TITLES = tuple([mechanism.title for mechanism in ScramMechanism])
@@ -87,7 +87,7 @@ def create(
     target: Target,
 ) -> None:
     """Create a user who authenticates with a password."""
-    from partitions.tools.security.typed_acls import typed_name
+    from partitions.clients.tools.security.typed_acls import typed_name
 
     name = typed_name(name, "user")
     if name in _credentials(target):
@@ -127,8 +127,8 @@ def delete(name: str, dry_run: bool, output: str, target: Target) -> None:
 
     ACLs and quotas of the user stay.
     """
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.security.users import remove
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.security.users import remove
 
     mechanisms = _existing(target, name)
     if not dry_run:
@@ -143,8 +143,8 @@ def delete(name: str, dry_run: bool, output: str, target: Target) -> None:
 
 def _acls(target: Target, name: str) -> str:
     """Count a user's ACLs in words. The text is empty if there are none."""
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.security.acls import count_of_user
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.security.acls import count_of_user
 
     with suppress(Failed):  # A user who has deleted themselves can no longer log in.
         if count := run(target, count_of_user, name):
@@ -153,8 +153,8 @@ def _acls(target: Target, name: str) -> str:
 
 
 def _credentials(target: Target) -> dict[str, dict[str, int]]:
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.security.users import credentials
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.security.users import credentials
 
     return run(target, credentials)
 
@@ -167,8 +167,8 @@ def _existing(target: Target, name: str) -> dict[str, int]:
 
 
 def _set(target: Target, name: str, wanted: dict[str, int], password: str) -> None:
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.security.users import set_password
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.security.users import set_password
 
     run(target, set_password, name, wanted, password)
 

@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import Final
 
 from cli.terminal.output import note
-from metadata.settings.retention import RETENTION_SETTINGS
-from partitions.tools.apply.declarations import Declarations, DeclaredTopic
+from metadata.cluster.settings.retention import RETENTION_SETTINGS
+from partitions.clients.tools.apply.declarations import Declarations, DeclaredTopic
 from raftlog import system
 
 FILE_NAME: Final = "applied-retention.json"

@@ -23,11 +23,11 @@ from cli.container import applied_retention
 from cli.container.readiness import APPLIED, outcome_file
 from cli.container.settings import INTERNAL_FACTORS, Container
 from cli.terminal.output import note
-from partitions.tools.apply.applying import apply_declarations
-from partitions.tools.apply.declarations import Declarations, Difference
-from partitions.tools.apply.file import read_declarations
-from partitions.tools.errors import Differs, Failed, PreconditionFailed
-from partitions.tools.target import BOOTSTRAP_VARIABLE, Target
+from partitions.clients.tools.apply.applying import apply_declarations
+from partitions.clients.tools.apply.declarations import Declarations, Difference
+from partitions.clients.tools.apply.file import read_declarations
+from partitions.clients.tools.errors import Differs, Failed, PreconditionFailed
+from partitions.clients.tools.target import BOOTSTRAP_VARIABLE, Target
 from raftlog import launcher
 from raftlog.addresses import join
 

@@ -14,8 +14,8 @@ import hashlib
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
-from partitions.ops.membership import BrokerMembership
-from partitions.tools.provisioning.formatting import parse_voters
+from partitions.broker.ops.membership import BrokerMembership
+from partitions.clients.tools.provisioning.formatting import parse_voters
 from raftlog.disk.properties import Properties, Voter
 
 PAGE: Final = "docs/operate/containers.md"

@@ -14,11 +14,11 @@ from cli.container.decisions import Seat
 from cli.container.readiness import RESPONSE_S
 from cli.container.settings import Container
 from cli.workers.endpoints import get
-from metadata.settings.addresses import Endpoint
-from metadata.settings.consistency import ADMIN
-from partitions.ops import http, membership
-from partitions.ops.membership import BrokerMembership
-from partitions.server.host.tls import admin_client_context
+from metadata.cluster.settings.addresses import Endpoint
+from metadata.cluster.settings.consistency import ADMIN
+from partitions.broker.ops import http, membership
+from partitions.broker.ops.membership import BrokerMembership
+from partitions.broker.server.host.tls import admin_client_context
 from raftlog.addresses import split
 
 PAUSE_S: Final = 1.0

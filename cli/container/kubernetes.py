@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import quote
 
-from partitions.tools import admin_port
-from partitions.tools.errors import Denied, Failed, PreconditionFailed, Unreachable
+from partitions.clients.tools import admin_port
+from partitions.clients.tools.errors import Denied, Failed, PreconditionFailed, Unreachable
 from raftlog.addresses import join
 
 RESPONSE_S: Final = 30.0

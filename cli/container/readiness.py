@@ -17,9 +17,9 @@ from typing import TYPE_CHECKING, Final
 
 from cli import variables
 from cli.container.settings import Container
-from metadata.settings.consistency import ADMIN
-from partitions.ops import http
-from partitions.tools import admin_port
+from metadata.cluster.settings.consistency import ADMIN
+from partitions.broker.ops import http
+from partitions.clients.tools import admin_port
 
 if TYPE_CHECKING:
     import ssl
@@ -56,7 +56,7 @@ def _get_readyz(here: Container) -> bytes:
 def _tls(here: Container) -> ssl.SSLContext | None:
     if here.settings.security_protocols.get(ADMIN) != "SSL":
         return None  # This spares importing the broker's TLS.
-    from partitions.server.host.tls import admin_client_context
+    from partitions.broker.server.host.tls import admin_client_context
 
     return admin_client_context(here.settings)
 

@@ -23,27 +23,27 @@ from cli.variables import (
     FOUND_IF_EMPTY,
     HOSTS,
 )
-from metadata.input.files import SETTINGS, read_text
-from metadata.input.settings_files import as_text, parse_settings, read_settings
-from metadata.settings.addresses import Endpoint, parse_voters
-from metadata.settings.environment import is_injected, kafka_variables, setting_name
-from metadata.settings.kafka.listeners import (
+from metadata.cluster.settings.addresses import Endpoint, parse_voters
+from metadata.cluster.settings.environment import is_injected, kafka_variables, setting_name
+from metadata.cluster.settings.kafka.listeners import (
     ADVERTISED,
     BOOTSTRAP,
     INTER_PROTOCOL,
     LISTENERS,
     VOTERS,
 )
-from metadata.settings.kafka.variables import read_variables
-from metadata.settings.loading import (
+from metadata.cluster.settings.kafka.variables import read_variables
+from metadata.cluster.settings.loading import (
     ENVIRONMENT_PREFIX,
     BrokerSettings,
     InvalidSettings,
     environment_name,
 )
-from metadata.settings.peers import would_demand_login
-from metadata.settings.table import ALIASES
-from partitions.tools.errors import Invalid
+from metadata.cluster.settings.peers import would_demand_login
+from metadata.cluster.settings.table import ALIASES
+from metadata.input.files import SETTINGS, read_text
+from metadata.input.settings_files import as_text, parse_settings, read_settings
+from partitions.clients.tools.errors import Invalid
 from raftlog.addresses import is_loopback, join
 
 DATA: Final = "/var/lib/quorate"

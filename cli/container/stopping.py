@@ -15,8 +15,8 @@ import trio
 
 from cli.container.discovery import PAUSE_S
 from cli.container.uninstall import UninstallWatch
-from partitions.ops import stopping
-from partitions.replicas.redundancy import RiskCause
+from partitions.broker.ops import stopping
+from partitions.broker.replicas.redundancy import RiskCause
 from raftlog.disk.tickets import ticket_in
 
 PATH: Final = f"{stopping.PATH}?{stopping.IGNORE}"

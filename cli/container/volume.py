@@ -12,10 +12,10 @@ from typing import Final
 
 from cli.container.settings import DATA, Container
 from metadata.cluster.records import ScramCredentialSet
-from metadata.settings import workers
-from partitions.tools.errors import PreconditionFailed
-from partitions.tools.provisioning.first_users import first_users
-from partitions.tools.provisioning.formatting import format_directory, refuse_weak_secret
+from metadata.cluster.settings import workers
+from partitions.clients.tools.errors import PreconditionFailed
+from partitions.clients.tools.provisioning.first_users import first_users
+from partitions.clients.tools.provisioning.formatting import format_directory, refuse_weak_secret
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import FILE_NAME, Properties, read_properties, verify_properties
 

@@ -15,12 +15,12 @@ from cli.container.decisions import StartLater, StartRefusal
 from cli.container.discovery import PAUSE_S, Discovery
 from cli.container.settings import Container
 from cli.variables import FOUND_IF_EMPTY
-from partitions.ops import health, http, membership
-from partitions.ops.endpoints import AdminResponse, text_answer
-from partitions.ops.membership import BrokerMembership
-from partitions.server.host.admin import AdminPort
-from partitions.server.host.tls import BrokerTls
-from partitions.tools.errors import Failed, Invalid, PreconditionFailed, TimedOut
+from partitions.broker.ops import health, http, membership
+from partitions.broker.ops.endpoints import AdminResponse, text_answer
+from partitions.broker.ops.membership import BrokerMembership
+from partitions.broker.server.host.admin import AdminPort
+from partitions.broker.server.host.tls import BrokerTls
+from partitions.clients.tools.errors import Failed, Invalid, PreconditionFailed, TimedOut
 from raftlog.disk.properties import Properties
 from raftlog.errors import Misconfigured
 from raftlog.host import Complaints, TrioReactor

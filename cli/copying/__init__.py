@@ -1,4 +1,4 @@
-"""Runs `partitions.copy` on trio, for the commands that back up, restore and mirror.
+"""Runs `partitions.clients.copy` on trio, for the commands that back up, restore and mirror.
 
 backups   the operations of `quorate backup`
 mirrors   the operations of `quorate mirror`

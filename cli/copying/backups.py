@@ -18,26 +18,30 @@ from cli.copying.objects import BackupLocation, open_objects
 from cli.copying.scratch import ScratchFile
 from cli.copying.store import BrokersStore, StoreAccess
 from metadata.input.dates import iso
-from partitions.client import Address, Client, ClientError
-from partitions.client.security.authentication import Password
-from partitions.client.trio_sockets import TrioSockets
-from partitions.copy.backup import history, layout, pruning, verification
-from partitions.copy.backup.decisions import DecisionLog
-from partitions.copy.backup.encryption import Passphrase
-from partitions.copy.backup.files import STORE, USERS
-from partitions.copy.backup.layout import RecoveryPoint
-from partitions.copy.backup.loss_warnings import offsets_of
-from partitions.copy.backup.packed import BLOCK_ITEMS, batched
-from partitions.copy.backup.planned_points import RestoreSelection
-from partitions.copy.backup.repository import Repository
-from partitions.copy.backup.restore import BackupRestore, RestoreOptions
-from partitions.copy.backup.target import BackupTarget
-from partitions.copy.backup.writer import BackupWriter, cluster_id_of
-from partitions.copy.cluster.source import ClusterSource
-from partitions.copy.comparison import CopyComparison
-from partitions.copy.copier import CopyCycle
-from partitions.copy.findings import CopyFinding, Cure, FindingKind, difference, notice, some_of
-from partitions.copy.model import (
+from partitions.clients.copy.backup import history, layout, pruning, verification
+from partitions.clients.copy.backup.decisions import DecisionLog
+from partitions.clients.copy.backup.encryption import Passphrase
+from partitions.clients.copy.backup.files import STORE, USERS
+from partitions.clients.copy.backup.layout import RecoveryPoint
+from partitions.clients.copy.backup.loss_warnings import offsets_of
+from partitions.clients.copy.backup.packed import BLOCK_ITEMS, batched
+from partitions.clients.copy.backup.planned_points import RestoreSelection
+from partitions.clients.copy.backup.repository import Repository
+from partitions.clients.copy.backup.restore import BackupRestore, RestoreOptions
+from partitions.clients.copy.backup.target import BackupTarget
+from partitions.clients.copy.backup.writer import BackupWriter, cluster_id_of
+from partitions.clients.copy.cluster.source import ClusterSource
+from partitions.clients.copy.comparison import CopyComparison
+from partitions.clients.copy.copier import CopyCycle
+from partitions.clients.copy.findings import (
+    CopyFinding,
+    Cure,
+    FindingKind,
+    difference,
+    notice,
+    some_of,
+)
+from partitions.clients.copy.model import (
     BackupDamaged,
     CopyError,
     CopyFault,
@@ -45,10 +49,13 @@ from partitions.copy.model import (
     SourceTopic,
     TopicSelection,
 )
-from partitions.copy.phases import Phase
-from partitions.errors import KafkaError
-from partitions.tools.admin.connecting import long_running, security
-from partitions.tools.target import Target
+from partitions.clients.copy.phases import Phase
+from partitions.clients.kafka import Address, Client, ClientError
+from partitions.clients.kafka.security.authentication import Password
+from partitions.clients.kafka.trio_sockets import TrioSockets
+from partitions.clients.tools.admin.connecting import long_running, security
+from partitions.clients.tools.target import Target
+from partitions.protocol.errors import KafkaError
 from raftlog.system.memory import trim_heap
 
 Document = dict[str, Any]
@@ -482,7 +489,9 @@ def _credentials(cluster: Target) -> tuple[str, str] | None:
 
 
 def _matching(pattern: str, names: Collection[str]) -> Collection[str]:
-    from partitions.api.framework import topic_patterns  # This loads all of the broker's handlers.
+    from partitions.broker.api.framework import (
+        topic_patterns,  # This loads all of the broker's handlers.
+    )
 
     try:
         return topic_patterns.matching(pattern, names)

@@ -13,17 +13,17 @@ import trio
 from cli.copying import running
 from cli.copying.store import BrokersStore, StoreAccess
 from metadata.input.dates import iso
-from partitions.client import Address, Client, ClientError, imports
-from partitions.copy.comparison import CopyVerdict
-from partitions.copy.copier import CopyCycle
-from partitions.copy.mirror.following import REST_S, Mirror, NothingToMirror
-from partitions.copy.mirror.promotion import QUIET_S, Promotion, PromotionOutcome
-from partitions.copy.mirror.status import MirrorStatus, status
-from partitions.copy.model import CopyError, TopicSelection
-from partitions.copy.phases import Phase
-from partitions.tools.admin.connecting import failure, long_running
-from partitions.tools.errors import Failed
-from partitions.tools.target import Target
+from partitions.clients.copy.comparison import CopyVerdict
+from partitions.clients.copy.copier import CopyCycle
+from partitions.clients.copy.mirror.following import REST_S, Mirror, NothingToMirror
+from partitions.clients.copy.mirror.promotion import QUIET_S, Promotion, PromotionOutcome
+from partitions.clients.copy.mirror.status import MirrorStatus, status
+from partitions.clients.copy.model import CopyError, TopicSelection
+from partitions.clients.copy.phases import Phase
+from partitions.clients.kafka import Address, Client, ClientError, imports
+from partitions.clients.tools.admin.connecting import failure, long_running
+from partitions.clients.tools.errors import Failed
+from partitions.clients.tools.target import Target
 
 Document = dict[str, Any]
 

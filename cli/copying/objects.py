@@ -11,8 +11,14 @@ from typing import Final, NamedTuple, TypeVar
 
 import trio
 
-from metadata.settings.tiering.url import InputNames, ObjectStoreUrl, parse_url, plain_endpoint
-from partitions.copy.backup import layout
+from metadata.cluster.settings.tiering.url import (
+    InputNames,
+    ObjectStoreUrl,
+    parse_url,
+    plain_endpoint,
+)
+from partitions.clients.copy.backup import layout
+from partitions.clients.tools.errors import Invalid, PreconditionFailed
 from partitions.object_stores.backend import ObjectStoreBackend
 from partitions.object_stores.folder import Folder
 from partitions.object_stores.seam import (
@@ -21,7 +27,6 @@ from partitions.object_stores.seam import (
     ObjectStoreError,
     ObjectStoreUnavailable,
 )
-from partitions.tools.errors import Invalid, PreconditionFailed
 
 T = TypeVar("T")
 

@@ -14,14 +14,14 @@ import trio
 from cli.copying.starting import keep_buffers
 from cli.logs import configure
 from cli.terminal.output import note
-from partitions.client import Address, Client, ClientError
-from partitions.client.trio_sockets import TrioSockets, gather
-from partitions.copy import model
-from partitions.copy.copier import Copier
-from partitions.copy.metrics import exposition
-from partitions.tools import errors
-from partitions.tools.admin.connecting import failure, security
-from partitions.tools.target import Target
+from partitions.clients.copy import model
+from partitions.clients.copy.copier import Copier
+from partitions.clients.copy.metrics import exposition
+from partitions.clients.kafka import Address, Client, ClientError
+from partitions.clients.kafka.trio_sockets import TrioSockets, gather
+from partitions.clients.tools import errors
+from partitions.clients.tools.admin.connecting import failure, security
+from partitions.clients.tools.target import Target
 from raftlog.errors import Misconfigured
 from raftlog.host import Complaints, TrioReactor
 from raftlog.host.peer_listener import listen
@@ -117,13 +117,13 @@ async def serve_metrics(copier: Copier, address: Address | None) -> None:
     once."""
     if address is None:
         return
-    from metadata.settings.brokers import ADMIN_TOKEN
-    from metadata.settings.name_access import NameAccess
-    from partitions.ops import http
-    from partitions.ops.endpoints import AdminResponse, text_answer
-    from partitions.ops.names import Pseudonyms
-    from partitions.server.host.admin import AdminPort
-    from partitions.tools.admin.broker_metrics import TOKEN_VARIABLE
+    from metadata.cluster.settings.brokers import ADMIN_TOKEN
+    from metadata.cluster.settings.name_access import NameAccess
+    from partitions.broker.ops import http
+    from partitions.broker.ops.endpoints import AdminResponse, text_answer
+    from partitions.broker.ops.names import Pseudonyms
+    from partitions.broker.server.host.admin import AdminPort
+    from partitions.clients.tools.admin.broker_metrics import TOKEN_VARIABLE
 
     token = os.environ.get(TOKEN_VARIABLE, "").strip()
     try:

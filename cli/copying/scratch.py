@@ -7,7 +7,7 @@ import tempfile
 import weakref
 from typing import IO, Final
 
-from partitions.copy.model import CopyUnavailable
+from partitions.clients.copy.model import CopyUnavailable
 
 MEMORY_BYTES = 4 * 1024 * 1024
 """The compressed listings of a backup's objects stay in memory up to this many bytes. Only what

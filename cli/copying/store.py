@@ -12,15 +12,15 @@ from typing import Any, Final, TypeVar
 
 import trio
 
-from metadata.host import copying
-from metadata.host.client import RemoteStore, connect
 from metadata.store import snapshots
 from metadata.store.errors import LoginRequired, StoreError, Unavailable
+from metadata.store.host import copying
+from metadata.store.host.client import RemoteStore, connect
 from metadata.store.state.machine import StoreMachine
-from partitions.client import Address, Client, ClientError, configs
-from partitions.copy.backup.files import STORE_USERS_LEFT_OUT, StoreBackup
-from partitions.errors import ErrorCode
-from partitions.tools.errors import Failed, Invalid
+from partitions.clients.copy.backup.files import STORE_USERS_LEFT_OUT, StoreBackup
+from partitions.clients.kafka import Address, Client, ClientError, configs
+from partitions.clients.tools.errors import Failed, Invalid
+from partitions.protocol.errors import ErrorCode
 from raftlog.addresses import split
 from raftlog.errors import Misconfigured
 

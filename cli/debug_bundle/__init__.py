@@ -16,6 +16,6 @@ Rules:
 - Everything is limited: each member, the archive, the time for each broker including name lookups,
   the number of brokers and their total time. What fails or is left out is listed in the manifest,
   and the archive is written anyway.
-- The requests are shared with other commands (`partitions.tools.admin`); only additional ones are
-  here.
+- The requests are shared with other commands (`partitions.clients.tools.admin`); only additional
+  ones are here.
 """

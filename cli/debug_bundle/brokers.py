@@ -8,12 +8,12 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from metadata.input import redaction
-from partitions.client import Client, ClientError, FailureStage
-from partitions.tools.admin import connecting, log_dirs, quorum
-from partitions.tools.admin.broker_views import BrokerView, Found
-from partitions.tools.admin.cluster_description import describe
-from partitions.tools.admin.configs import BROKER, TOPIC, SettingValue, given
-from partitions.tools.admin.error_codes import code_name
+from partitions.clients.kafka import Client, ClientError, FailureStage
+from partitions.clients.tools.admin import connecting, log_dirs, quorum
+from partitions.clients.tools.admin.broker_views import BrokerView, Found
+from partitions.clients.tools.admin.cluster_description import describe
+from partitions.clients.tools.admin.configs import BROKER, TOPIC, SettingValue, given
+from partitions.clients.tools.admin.error_codes import code_name
 from raftlog.addresses import Address
 
 TOPICS_PER_REQUEST = 100

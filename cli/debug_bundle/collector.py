@@ -14,11 +14,11 @@ from cli.debug_bundle.contents import BundleContents
 from cli.debug_bundle.locations import LocalBroker
 from cli.debug_bundle.metrics import scrape
 from cli.terminal.output import note
-from partitions.client import Client, ClientError
-from partitions.tools.admin import cluster_description, connecting
-from partitions.tools.admin.broker_views import ASK_S, BrokerView, ask_brokers
-from partitions.tools.admin.health import summarize
-from partitions.tools.target import Target, step_s
+from partitions.clients.kafka import Client, ClientError
+from partitions.clients.tools.admin import cluster_description, connecting
+from partitions.clients.tools.admin.broker_views import ASK_S, BrokerView, ask_brokers
+from partitions.clients.tools.admin.health import summarize
+from partitions.clients.tools.target import Target, step_s
 from raftlog.addresses import Address
 
 Found = dict[Address, BrokerView | ClientError]

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from partitions.client import Client, ClientError
-from partitions.tools.admin import groups
-from partitions.tools.admin.connecting import failure
-from partitions.tools.errors import Failed
+from partitions.clients.kafka import Client, ClientError
+from partitions.clients.tools.admin import groups
+from partitions.clients.tools.admin.connecting import failure
+from partitions.clients.tools.errors import Failed
 
 GROUPS_MAX = 500
 NAME = "cluster/groups.json"

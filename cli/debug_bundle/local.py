@@ -17,10 +17,10 @@ from cli.offline.dump.directory import DumpSelection
 from cli.offline.dump.directory import dump as lines
 from cli.offline.dump.readonly import ReadOnlyFile
 from cli.offline.dump.trust import WAL, root_of
+from metadata.cluster.settings.table import ALIASES, BROKER_CONFIGS
 from metadata.input import redaction
 from metadata.input.files import InvalidFile
-from metadata.settings.table import ALIASES, BROKER_CONFIGS
-from partitions.client.dialing import reason_of
+from partitions.clients.kafka.dialing import reason_of
 from raftlog.disk.known_peers import FILE_NAME as ACQUAINTANCES
 from raftlog.disk.properties import FILE_NAME, LOCK_NAME
 from raftlog.system import lock_holder

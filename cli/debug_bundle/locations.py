@@ -12,8 +12,8 @@ from cli.dev import plan as plans
 from cli.dev import temporary
 from cli.offline.dump.readonly import ReadOnlyFile
 from metadata.input import files, settings_files
-from partitions.tools.admin_port import address_of
-from partitions.tools.errors import Failed
+from partitions.clients.tools.admin_port import address_of
+from partitions.clients.tools.errors import Failed
 from raftlog.addresses import Address
 from raftlog.disk.properties import FILE_NAME
 

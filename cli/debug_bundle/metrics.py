@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 from cli.debug_bundle.contents import ITEM_BYTES_MAX
 from metadata.input import redaction
-from partitions.client.dialing import reason_of
-from partitions.tools.admin.broker_metrics import get
+from partitions.clients.kafka.dialing import reason_of
+from partitions.clients.tools.admin.broker_metrics import get
 from raftlog.addresses import Address
 
 PATHS = ("livez", "readyz", "metrics")

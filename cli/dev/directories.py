@@ -9,12 +9,12 @@ from cli.dev import plan as plans
 from cli.dev import security
 from cli.dev.plan import BrokerPlan, DevPlan
 from metadata.cluster.records import FirstUser
+from metadata.cluster.settings.tiering.url import ObjectStoreUrl
 from metadata.input.text import shell_word
-from metadata.settings.tiering.url import ObjectStoreUrl
-from partitions.tools.errors import Failed
-from partitions.tools.notices import note
-from partitions.tools.provisioning import small_disks
-from partitions.tools.provisioning.formatting import format_directory
+from partitions.clients.tools.errors import Failed
+from partitions.clients.tools.notices import note
+from partitions.clients.tools.provisioning import small_disks
+from partitions.clients.tools.provisioning.formatting import format_directory
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import FILE_NAME, Properties, Voter, read_properties
 from raftlog.errors import Misconfigured
@@ -55,7 +55,7 @@ def prepare(
             wanted |= security.broker_settings(broker)
         broker.config.write_text(plans.toml({**wanted, **(of_test or {})}), encoding="utf-8")
         if of_test:
-            from partitions.tools.provisioning import fixture_settings
+            from partitions.clients.tools.provisioning import fixture_settings
 
             fixture_settings.check(of_test, broker.config)
         identity = Properties(

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from metadata.input import files
-from partitions.tools.errors import Invalid, PreconditionFailed
+from partitions.clients.tools.errors import Invalid, PreconditionFailed
 from raftlog import free_ports
 from raftlog.addresses import Address
 from raftlog.disk.fs import OsFileSystem, replace_file

@@ -8,7 +8,7 @@ import socket
 from collections import Counter
 from collections.abc import Iterable
 
-from partitions.tools.errors import Failed, Invalid, PreconditionFailed
+from partitions.clients.tools.errors import Failed, Invalid, PreconditionFailed
 from raftlog import system
 from raftlog.addresses import Address
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from cli.dev.plan import DevPlan
 from cli.dev.security import client_config
-from partitions.tools.provisioning.security import USERS
+from partitions.clients.tools.provisioning.security import USERS
 
 
 def document(

@@ -10,9 +10,9 @@ from pathlib import Path
 from cli.dev.plan import BrokerPlan, DevPlan
 from metadata.cluster.records import FirstUser
 from metadata.input.text import shell_word
-from partitions.tools.errors import PreconditionFailed
-from partitions.tools.provisioning import security
-from partitions.tools.provisioning.security import ALICE, MECHANISM, PREFIX
+from partitions.clients.tools.errors import PreconditionFailed
+from partitions.clients.tools.provisioning import security
+from partitions.clients.tools.provisioning.security import ALICE, MECHANISM, PREFIX
 
 
 def directory(plan: DevPlan) -> Path:

@@ -16,9 +16,9 @@ from typing import Final
 from cli.dev import ports, security
 from cli.dev.plan import HOST, DevPlan
 from cli.supervision import processes
-from partitions.tools.client_settings import registries
-from partitions.tools.provisioning.security import ADMIN, ALICE
-from partitions.tools.target import BOOTSTRAP_VARIABLE, CLIENT_CONFIG_VARIABLE
+from partitions.clients.tools.client_settings import registries
+from partitions.clients.tools.provisioning.security import ADMIN, ALICE
+from partitions.clients.tools.target import BOOTSTRAP_VARIABLE, CLIENT_CONFIG_VARIABLE
 from raftlog import launcher
 from raftlog.addresses import Address
 

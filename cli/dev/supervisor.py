@@ -22,12 +22,12 @@ from cli.exits import ExitCode
 from cli.supervision import processes
 from cli.supervision.kept_process import KeptProcess, how
 from cli.supervision.restarts import RestartPolicy
-from partitions.client import NO_RETRY, Client, ClientError, Network
-from partitions.tools.admin import connecting
-from partitions.tools.errors import Failed, PreconditionFailed, TimedOut, common_type
-from partitions.tools.provisioning.security import ADMIN
-from partitions.tools.target import Target
-from partitions.wire import ApiKey
+from partitions.clients.kafka import NO_RETRY, Client, ClientError, Network
+from partitions.clients.tools.admin import connecting
+from partitions.clients.tools.errors import Failed, PreconditionFailed, TimedOut, common_type
+from partitions.clients.tools.provisioning.security import ADMIN
+from partitions.clients.tools.target import Target
+from partitions.protocol.wire import ApiKey
 from raftlog.addresses import Address
 
 TAIL_LINES = 15

@@ -7,7 +7,12 @@ from typing import Any
 import click
 
 from cli.input.param_type import ParamType
-from partitions.tools.addresses import DEFAULT_META, META_PORT, parse_address, parse_addresses
+from partitions.clients.tools.addresses import (
+    DEFAULT_META,
+    META_PORT,
+    parse_address,
+    parse_addresses,
+)
 from raftlog.addresses import Address, InvalidAddress
 
 

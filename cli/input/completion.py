@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from cli.input.connection_options import cluster_choice
-from partitions.tools.destination import cluster_of
+from partitions.clients.tools.destination import cluster_of
 from raftlog.addresses import Address
 
 if TYPE_CHECKING:
-    from partitions import wire
-    from partitions.client import Client
+    from partitions.clients.kafka import Client
+    from partitions.protocol import wire
 
 R = TypeVar("R", bound="wire.Response")
 PATIENCE_S = 0.7
@@ -63,8 +63,8 @@ def complete_assignments(
 
 
 def _settings(ctx: click.Context) -> list[str]:
-    from metadata.settings.groups import OF_ONE_GROUP
-    from metadata.settings.table import BROKER_CONFIGS, TOPIC_CONFIGS
+    from metadata.cluster.settings.groups import OF_ONE_GROUP
+    from metadata.cluster.settings.table import BROKER_CONFIGS, TOPIC_CONFIGS
 
     if ctx.command.name == "start":
         return sorted(BROKER_CONFIGS)
@@ -81,7 +81,7 @@ def _matching(
     incomplete: str,
     names: Callable[[Client, Address], Coroutine[Any, Any, Iterable[str]]],
 ) -> list[str]:
-    from partitions.tools.admin.connecting import ask, complete, connected
+    from partitions.clients.tools.admin.connecting import ask, complete, connected
 
     try:
         target = cluster_of(cluster_choice(ctx)).target(PATIENCE_S)
@@ -102,14 +102,14 @@ async def _brokers(client: Client, address: Address) -> list[str]:
 
 
 async def _groups(client: Client, address: Address) -> list[str]:
-    from partitions import wire
+    from partitions.protocol import wire
 
     found = await _of_all(client, wire.list_groups.ListGroupsRequest())
     return [each.group_id for response in found for each in response.groups]
 
 
 async def _transactional_ids(client: Client, address: Address) -> list[str]:
-    from partitions import wire
+    from partitions.protocol import wire
 
     found = await _of_all(client, wire.list_transactions.ListTransactionsRequest())
     return [each.transactional_id for response in found for each in response.transaction_states]

@@ -1,4 +1,4 @@
-"""Reads the connection options of a command line, for `partitions.tools.destination` to resolve."""
+"""Reads a command's connection options, which `partitions.clients.tools.destination` resolves."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from click.core import ParameterSource
 
 from cli.terminal.output import note
 from metadata.input.text import printable
-from partitions.tools.destination import ClusterChoice, CommandDestination
-from partitions.tools.errors import TimedOut, Unreachable
-from partitions.tools.target import CLIENT_CONFIG_VARIABLE, PROFILE_VARIABLE
+from partitions.clients.tools.destination import ClusterChoice, CommandDestination
+from partitions.clients.tools.errors import TimedOut, Unreachable
+from partitions.clients.tools.target import CLIENT_CONFIG_VARIABLE, PROFILE_VARIABLE
 
 DESTRUCTIVE: Final = frozenset(
     (

@@ -13,7 +13,7 @@ import click
 
 from cli.input.other_spellings import Spelling
 from metadata.input.text import is_utf8
-from partitions.tools.errors import Failed, Invalid
+from partitions.clients.tools.errors import Failed, Invalid
 
 _SECRETS = (
     *("SECRET", "PEER_SECRET", "ALTERNATE_SECRET", "ALTERNATE_PEER_SECRET"),

@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from cli.input.param_type import ParamType
-from partitions.tools.admin.topic_partitions import PartitionSelection
+from partitions.clients.tools.admin.topic_partitions import PartitionSelection
 
 
 class PartitionSelectionType(ParamType[PartitionSelection]):

@@ -10,7 +10,7 @@ import click
 from cli.input.encoding import not_text
 from metadata.input import files
 from metadata.input.text import is_utf8, printable
-from partitions.tools.errors import Invalid
+from partitions.clients.tools.errors import Invalid
 
 CHARACTERS_MAX: Final = 1_000
 

@@ -18,15 +18,12 @@ from typing import NamedTuple
 from cli.offline import recovery_text as text
 from cli.terminal.output import emit_json
 from metadata.cluster.live_settings import LiveSettings
+from metadata.cluster.quorum.groups import STORE_GROUP
+from metadata.cluster.settings.tiering import URL
+from metadata.cluster.settings.tiering.url import parse_url
 from metadata.input import files
-from metadata.quorum.groups import STORE_GROUP
-from metadata.settings.tiering import URL
-from metadata.settings.tiering.url import parse_url
-from partitions import recover
-from partitions.object_stores.backend import ObjectStoreBackend
-from partitions.object_stores.seam import ObjectStoreDenied
-from partitions.object_stores.threads import connector
-from partitions.recover import (
+from partitions.broker import recover
+from partitions.broker.recover import (
     Bucket,
     ExaminedDirectory,
     Forced,
@@ -34,8 +31,11 @@ from partitions.recover import (
     RecoveryReport,
     ReplicaComparison,
 )
-from partitions.recover.copies import last_image
-from partitions.tools.errors import Invalid, PreconditionFailed
+from partitions.broker.recover.copies import last_image
+from partitions.clients.tools.errors import Invalid, PreconditionFailed
+from partitions.object_stores.backend import ObjectStoreBackend
+from partitions.object_stores.seam import ObjectStoreDenied
+from partitions.object_stores.threads import connector
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.peer_addresses import read_addresses
 from raftlog.errors import Misconfigured

@@ -8,7 +8,7 @@ from typing import Any
 
 from cli.terminal.output import echo, emit_record, emit_rows
 from metadata.input.text import shell_word
-from partitions.recover import (
+from partitions.broker.recover import (
     LOG_NAME,
     ExaminedDirectory,
     Following,

@@ -9,9 +9,14 @@ from typing import Any, NamedTuple
 from cli.terminal.output import echo, emit_json
 from metadata.cluster.feature_levels import OBJECT_STORE_OWNER
 from metadata.cluster.image import MetadataImage
-from partitions.recover.copies import examine, last_image
-from partitions.recover.restoring import NAME_CHARACTERS_MAX, Restoring, plan_restore, restore
-from partitions.tools.errors import Invalid
+from partitions.broker.recover.copies import examine, last_image
+from partitions.broker.recover.restoring import (
+    NAME_CHARACTERS_MAX,
+    Restoring,
+    plan_restore,
+    restore,
+)
+from partitions.clients.tools.errors import Invalid
 from raftlog.disk.fs import OsFileSystem
 
 LISTED_MAX = 10

@@ -12,12 +12,12 @@ from typing import NamedTuple
 from cli.offline.recovery import read_report, refuse_comparison
 from cli.offline.recovery_text import compared_row, show_directories
 from cli.terminal.output import echo, emit_json, emit_record
-from metadata.quorum.groups import STORE_GROUP
-from partitions import recover
-from partitions.recover import ExaminedDirectory, Forced, LocalReplica, RecoveryReport
-from partitions.recover.metadata_log import image_of
-from partitions.recover.store import NO_COPY, copy_of_store
-from partitions.tools.errors import PreconditionFailed
+from metadata.cluster.quorum.groups import STORE_GROUP
+from partitions.broker import recover
+from partitions.broker.recover import ExaminedDirectory, Forced, LocalReplica, RecoveryReport
+from partitions.broker.recover.metadata_log import image_of
+from partitions.broker.recover.store import NO_COPY, copy_of_store
+from partitions.clients.tools.errors import PreconditionFailed
 from raftlog.core.membership import voters_of
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.peer_addresses import read_addresses

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from metadata.quorum.groups import STORE_GROUP, directory_of
+from metadata.cluster.quorum.groups import STORE_GROUP, directory_of
 from metadata.store.auth import passwords
 from metadata.store.auth.changes import ROOT
 from metadata.store.errors import Refused
 from metadata.store.stale_snapshots import replayed
-from partitions.broker.store_root import FILE_NAME
-from partitions.recover.store import saved_parts
-from partitions.tools.errors import Invalid, PreconditionFailed
+from partitions.broker.assembly.store_root import FILE_NAME
+from partitions.broker.recover.store import saved_parts
+from partitions.clients.tools.errors import Invalid, PreconditionFailed
 from raftlog.disk.fs import OsFileSystem, replace_file
 from raftlog.errors import CannotSave
 

@@ -7,7 +7,7 @@ import os
 from pathlib import Path
 
 from cli.terminal.output import note
-from metadata.settings.workers import WORKERS_MAX, directory
+from metadata.cluster.settings.workers import WORKERS_MAX, directory
 from raftlog.disk.properties import FILE_NAME
 
 

@@ -7,16 +7,14 @@ from typing import Final
 
 from cli.records.rendering import Decoded
 from cli.terminal.output import note
-from partitions.records import Record
-from partitions.records.unpacking import Headers, PartitionRecords
-from partitions.registry.formats import InvalidData
-from partitions.tools.admin.connecting import run
-from partitions.tools.admin.queues.dead_letters import topic_of
-from partitions.tools.admin.subjects import final_topic
-from partitions.tools.errors import Failed
-from partitions.tools.registry_client.client import RegistryClient
-from partitions.tools.registry_client.connecting import registry_of
-from partitions.tools.registry_client.serdes import (
+from partitions.clients.registry.formats import InvalidData
+from partitions.clients.tools.admin.connecting import run
+from partitions.clients.tools.admin.queues.dead_letters import topic_of
+from partitions.clients.tools.admin.subjects import final_topic
+from partitions.clients.tools.errors import Failed
+from partitions.clients.tools.registry_client.client import RegistryClient
+from partitions.clients.tools.registry_client.connecting import registry_of
+from partitions.clients.tools.registry_client.serdes import (
     HEADERS,
     SCHEMAS_KEPT_MAX,
     FramedField,
@@ -24,7 +22,9 @@ from partitions.tools.registry_client.serdes import (
     UnknownSchema,
     frame_of,
 )
-from partitions.tools.target import Target
+from partitions.clients.tools.target import Target
+from partitions.protocol.records import Record
+from partitions.protocol.records.unpacking import Headers, PartitionRecords
 
 WARNINGS_MAX: Final = 10
 

@@ -17,9 +17,9 @@ from typing import Any, Final, Protocol
 from cli.records import readable
 from cli.records.conditions import Condition
 from cli.terminal import exact_json
-from partitions.records import Record
-from partitions.records.unpacking import Headers, PartitionRecords
-from partitions.tools.errors import PreconditionFailed
+from partitions.clients.tools.errors import PreconditionFailed
+from partitions.protocol.records import Record
+from partitions.protocol.records.unpacking import Headers, PartitionRecords
 
 CHARACTERS_MAX: Final = 1000
 CONDITIONS_MAX: Final = 20

@@ -14,12 +14,12 @@ from cli.terminal.interrupts import Interrupts
 from cli.terminal.progress import ReachabilityReporter
 from metadata.input.partition_names import some_of
 from metadata.input.text import hint
-from partitions.tools.admin.connecting import run
-from partitions.tools.admin.open_transactions import held_back_failure, read_ends
-from partitions.tools.errors import Differs, Failed
-from partitions.tools.librdkafka import clients, renewing
-from partitions.tools.librdkafka.logins import FailedLogins
-from partitions.tools.target import Target
+from partitions.clients.tools.admin.connecting import run
+from partitions.clients.tools.admin.open_transactions import held_back_failure, read_ends
+from partitions.clients.tools.errors import Differs, Failed
+from partitions.clients.tools.librdkafka import clients, renewing
+from partitions.clients.tools.librdkafka.logins import FailedLogins
+from partitions.clients.tools.target import Target
 from raftlog.addresses import Address
 
 if TYPE_CHECKING:

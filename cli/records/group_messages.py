@@ -7,9 +7,9 @@ from itertools import groupby
 from operator import itemgetter, methodcaller
 from typing import TYPE_CHECKING
 
-from partitions.records.unpacking import Headers, NeededFields, PartitionRecords
-from partitions.tools.librdkafka.headers import StoredHeaders
-from partitions.tools.target import Target
+from partitions.clients.tools.librdkafka.headers import StoredHeaders
+from partitions.clients.tools.target import Target
+from partitions.protocol.records.unpacking import Headers, NeededFields, PartitionRecords
 
 if TYPE_CHECKING:
     from confluent_kafka import Message

@@ -10,13 +10,13 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from cli.terminal.output import note
-from partitions.client.read_ends import ReadEnds
-from partitions.tools.admin.topic_partitions import TopicAndPartition
-from partitions.tools.librdkafka import clients
-from partitions.tools.librdkafka.messages import arrived, fetched_watermarks
-from partitions.tools.librdkafka.offset_resets import OffsetResets
-from partitions.tools.notices import SILENT_S, waiting
-from partitions.tools.target import DEFAULT_PATIENCE_S, Target
+from partitions.clients.kafka.read_ends import ReadEnds
+from partitions.clients.tools.admin.topic_partitions import TopicAndPartition
+from partitions.clients.tools.librdkafka import clients
+from partitions.clients.tools.librdkafka.messages import arrived, fetched_watermarks
+from partitions.clients.tools.librdkafka.offset_resets import OffsetResets
+from partitions.clients.tools.notices import SILENT_S, waiting
+from partitions.clients.tools.target import DEFAULT_PATIENCE_S, Target
 
 if TYPE_CHECKING:
     from confluent_kafka import Consumer, KafkaError, Message, TopicPartition

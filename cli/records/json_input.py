@@ -31,7 +31,7 @@ from metadata.input.files import (
 )
 
 if TYPE_CHECKING:
-    from partitions.tools.registry_client.encoding import RegistryEncoder
+    from partitions.clients.tools.registry_client.encoding import RegistryEncoder
 
 
 class _Line(msgspec.Struct, forbid_unknown_fields=True, gc=False):

@@ -10,12 +10,12 @@ from functools import cached_property
 from typing import Final
 
 from cli.terminal.output import note
-from partitions.client import NO_RETRY
-from partitions.tools.admin import connecting
-from partitions.tools.admin.subjects import follow
-from partitions.tools.admin.topics import is_compacted
-from partitions.tools.errors import Failed, TimedOut, Unreachable
-from partitions.tools.target import Target, step_s
+from partitions.clients.kafka import NO_RETRY
+from partitions.clients.tools.admin import connecting
+from partitions.clients.tools.admin.subjects import follow
+from partitions.clients.tools.admin.topics import is_compacted
+from partitions.clients.tools.errors import Failed, TimedOut, Unreachable
+from partitions.clients.tools.target import Target, step_s
 
 POLICY_S: Final = 5.0
 """The longest wait for each response about the topic's cleanup.policy."""

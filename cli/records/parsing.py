@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from metadata.input.files import RECORDS, InvalidFile, Source, lines
 
 if TYPE_CHECKING:
-    from partitions.tools.registry_client.encoding import RegistryEncoder
+    from partitions.clients.tools.registry_client.encoding import RegistryEncoder
 
 NOW = 0
 """With this timestamp, librdkafka gives a record the current time."""

@@ -21,18 +21,22 @@ from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import note
 from cli.terminal.progress import ReachabilityReporter
 from metadata.input.text import hint
-from partitions.client import TopicPartition
-from partitions.client.offsets import EARLIEST, LATEST
-from partitions.client.ranges import ENDLESS
-from partitions.client.reader import LostOffsets
-from partitions.records.unpacking import NeededFields, PartitionRecords
-from partitions.tools.admin.connecting import complete
-from partitions.tools.admin.open_transactions import held_back_failure
-from partitions.tools.admin.topic_partitions import PartitionSelection, TopicAndPartition, existing
-from partitions.tools.errors import Failed
-from partitions.tools.reading.records import RecordReader, note_later_start, reading
-from partitions.tools.reading.settings import read_settings
-from partitions.tools.target import Target
+from partitions.clients.kafka import TopicPartition
+from partitions.clients.kafka.offsets import EARLIEST, LATEST
+from partitions.clients.kafka.ranges import ENDLESS
+from partitions.clients.kafka.reader import LostOffsets
+from partitions.clients.tools.admin.connecting import complete
+from partitions.clients.tools.admin.open_transactions import held_back_failure
+from partitions.clients.tools.admin.topic_partitions import (
+    PartitionSelection,
+    TopicAndPartition,
+    existing,
+)
+from partitions.clients.tools.errors import Failed
+from partitions.clients.tools.reading.records import RecordReader, note_later_start, reading
+from partitions.clients.tools.reading.settings import read_settings
+from partitions.clients.tools.target import Target
+from partitions.protocol.records.unpacking import NeededFields, PartitionRecords
 
 SORTED_MAX = 1000
 """`--last` prints up to this many records in the order of their timestamps."""

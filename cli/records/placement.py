@@ -15,13 +15,20 @@ from cli.records.parsing import RecordFields
 from cli.records.partitioners import DEFAULT, PARTITIONERS, PlacedKey, best_fit
 from metadata.cluster.acls import AclOperation
 from metadata.input.text import hint
-from partitions.client import NO_RETRY, Client, ClientError, TopicPartition, authorized, offsets
-from partitions.errors import KafkaError
-from partitions.tools.admin import connecting
-from partitions.tools.admin.subjects import follow
-from partitions.tools.admin.topics import is_compacted
-from partitions.tools.errors import Denied, Failed
-from partitions.tools.target import Target, step_s
+from partitions.clients.kafka import (
+    NO_RETRY,
+    Client,
+    ClientError,
+    TopicPartition,
+    authorized,
+    offsets,
+)
+from partitions.clients.tools.admin import connecting
+from partitions.clients.tools.admin.subjects import follow
+from partitions.clients.tools.admin.topics import is_compacted
+from partitions.clients.tools.errors import Denied, Failed
+from partitions.clients.tools.target import Target, step_s
+from partitions.protocol.errors import KafkaError
 
 SAMPLE_S: Final = 1.0
 """At the default `--timeout`, a partition that takes longer to respond is left out of the sample,
@@ -160,7 +167,9 @@ class KeySample:
         return {each: one.offset for each, one in found.items() if isinstance(one, offsets.Offset)}
 
     async def _read(self, client: Client, partition: TopicPartition, offset: int) -> None:
-        from partitions.client import records  # It slows the start, and few topics need a sample.
+        from partitions.clients.kafka import (
+            records,  # It slows the start, and few topics need a sample.
+        )
 
         fetched = await records.fetch(client, partition, offset)
         found = islice(_keys_in(memoryview(fetched.records or b"")), 2 * OFFSETS_PER_READ)
@@ -174,7 +183,7 @@ class KeySample:
 
 def _keys_in(batches: memoryview) -> Iterator[bytes]:
     """Yield some keys of each batch. Tombstones are left out: they may have missed their keys."""
-    from partitions.records import HEADER_BYTES, crc_matches, iter_records, parse_header
+    from partitions.protocol.records import HEADER_BYTES, crc_matches, iter_records, parse_header
 
     with suppress(KafkaError):
         while len(batches) >= HEADER_BYTES:

@@ -8,8 +8,8 @@ from typing import Protocol
 from cli.records.rendering import Printer
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.progress import ReachabilityReporter
-from partitions.records.unpacking import NeededFields, PartitionRecords
-from partitions.tools.notices import ProgressReporter
+from partitions.clients.tools.notices import ProgressReporter
+from partitions.protocol.records.unpacking import NeededFields, PartitionRecords
 from raftlog.system import reader_left
 
 

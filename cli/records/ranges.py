@@ -9,12 +9,12 @@ from itertools import islice, repeat
 from typing import NamedTuple
 
 from cli.terminal.output import note
-from partitions.client import Client, TopicPartition
-from partitions.client.ranges import TimeRange
-from partitions.records.unpacking import PartitionRecords
-from partitions.tools.admin.open_transactions import lacking_ends, read_ends
-from partitions.tools.admin.topic_partitions import TopicAndPartition
-from partitions.tools.reading.bounds import bounds_of
+from partitions.clients.kafka import Client, TopicPartition
+from partitions.clients.kafka.ranges import TimeRange
+from partitions.clients.tools.admin.open_transactions import lacking_ends, read_ends
+from partitions.clients.tools.admin.topic_partitions import TopicAndPartition
+from partitions.clients.tools.reading.bounds import bounds_of
+from partitions.protocol.records.unpacking import PartitionRecords
 
 RESET_SETTINGS = ("auto.offset.reset", "topic.auto.offset.reset")
 """librdkafka's two names for where to go on without a valid offset."""

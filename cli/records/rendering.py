@@ -17,8 +17,13 @@ from cli.terminal import exact_json
 from cli.terminal.output import for_terminal
 from metadata.input.text import LAYOUT, printable, printable_json
 from metadata.input.units import ESCAPE, unescape
-from partitions.records.unpacking import ALL_FIELDS, Headers, NeededFields, PartitionRecords
-from partitions.tools.errors import Invalid
+from partitions.clients.tools.errors import Invalid
+from partitions.protocol.records.unpacking import (
+    ALL_FIELDS,
+    Headers,
+    NeededFields,
+    PartitionRecords,
+)
 
 Decoded = tuple[object, dict[str, Any]] | None
 """A key or value as JSON's types, with a description of its schema, or None if it has no schema."""

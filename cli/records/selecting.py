@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 from cli.records.filters import InvalidPattern, RecordFilter
 from cli.terminal.output import note
-from partitions.records import Record
-from partitions.records.unpacking import NeededFields, PartitionRecords
-from partitions.tools.errors import Invalid
+from partitions.clients.tools.errors import Invalid
+from partitions.protocol.records import Record
+from partitions.protocol.records.unpacking import NeededFields, PartitionRecords
 
 if TYPE_CHECKING:
     from cli.records.decoding import Decoding
@@ -45,7 +45,7 @@ class MessageFilter:
     def _warn_of_schemas(self, records: PartitionRecords) -> None:
         if not min(filter(None, records.values), default=b"").startswith(b"\0"):
             return
-        from partitions.tools.registry_client.serdes import frame_of  # It slows the start.
+        from partitions.clients.tools.registry_client.serdes import frame_of  # It slows the start.
 
         if any(map(frame_of, filter(None, records.values))):
             self._may_warn = False

@@ -1,4 +1,4 @@
-"""Starts up `quorate sql` and prints its results; `partitions.tools.tables` runs the query.
+"""Starts up `quorate sql` and prints its results; `partitions.clients.tools.tables` runs the query.
 
 `startup` prepares the process, and `results` writes what the query returns. Only `startup` can be
 imported without the extra `tables`.

@@ -17,9 +17,9 @@ from duckdb import Error
 
 from cli.terminal.output import emit_bytes, emit_rows
 from metadata.input.text import printable_json
-from partitions.tools.errors import Failed, Invalid
-from partitions.tools.tables.formats.arrow_types import literal
-from partitions.tools.tables.rewriting import rewritten
+from partitions.clients.tools.errors import Failed, Invalid
+from partitions.clients.tools.tables.formats.arrow_types import literal
+from partitions.clients.tools.tables.rewriting import rewritten
 from raftlog import system
 
 PAGE_ROWS: Final = 10_000

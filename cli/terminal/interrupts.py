@@ -15,7 +15,7 @@ import threading
 from types import FrameType
 from typing import Any
 
-from partitions.tools.errors import Terminated
+from partitions.clients.tools.errors import Terminated
 
 _SECOND: dict[int, Any] = {
     signal.SIGINT: signal.default_int_handler,

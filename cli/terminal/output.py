@@ -18,7 +18,7 @@ from itertools import chain, islice
 from typing import Any, TextIO
 
 from metadata.input.text import LAYOUT, printable, printable_json
-from partitions.tools.errors import Failed, SettingsRefused
+from partitions.clients.tools.errors import Failed, SettingsRefused
 
 _WRITE_ERRORS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO)
 STYLED_ROWS_MAX = 1000

@@ -14,7 +14,7 @@ CONNECT_S = 0.5
 
 def accepts(address: Address, timeout_s: float = CONNECT_S) -> bool:
     """Return whether a TCP connection to the address succeeds within `timeout_s`."""
-    from partitions.client.dialing import dial
+    from partitions.clients.kafka.dialing import dial
 
     try:
         dial(address, timeout_s).close()

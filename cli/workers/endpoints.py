@@ -18,11 +18,11 @@ from functools import partial
 import trio
 
 from cli.workers.worker import BrokerWorker
-from metadata.settings.addresses import Endpoint
-from partitions.ops import health, http, stopping
-from partitions.ops.endpoints import PATHS, AdminResponse, text_answer
-from partitions.ops.exported_metrics import WORKER_STARTS, WORKER_UP
-from partitions.tools import admin_port
+from metadata.cluster.settings.addresses import Endpoint
+from partitions.broker.ops import health, http, stopping
+from partitions.broker.ops.endpoints import PATHS, AdminResponse, text_answer
+from partitions.broker.ops.exported_metrics import WORKER_STARTS, WORKER_UP
+from partitions.clients.tools import admin_port
 from raftlog.host.threads import in_thread
 from raftlog.metrics import exposition
 from raftlog.metrics.parsing import families

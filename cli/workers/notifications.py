@@ -1,6 +1,6 @@
 """Workers notify their supervisor that they are ready for clients, and that their event loop runs.
 
-They use the protocol of sd_notify(3), as under systemd (`partitions.server.host.systemd`).
+They use the protocol of sd_notify(3), as under systemd (`partitions.broker.server.host.systemd`).
 """
 
 from __future__ import annotations

@@ -19,13 +19,13 @@ from cli.supervision.restarts import RestartPolicy
 from cli.workers.endpoints import MachineEndpoints
 from cli.workers.notifications import CHECKS_MAX, NotificationSocket
 from cli.workers.worker import BrokerWorker, make_workers
-from metadata.settings.addresses import Endpoint
-from metadata.settings.loading import BrokerSettings
-from metadata.settings.name_access import NameAccess
-from partitions.server.host.admin import AdminPort
-from partitions.server.host.shutdown import unless_stopped
-from partitions.server.host.systemd import Notifier
-from partitions.tools.errors import Failed, Invalid, PreconditionFailed
+from metadata.cluster.settings.addresses import Endpoint
+from metadata.cluster.settings.loading import BrokerSettings
+from metadata.cluster.settings.name_access import NameAccess
+from partitions.broker.server.host.admin import AdminPort
+from partitions.broker.server.host.shutdown import unless_stopped
+from partitions.broker.server.host.systemd import Notifier
+from partitions.clients.tools.errors import Failed, Invalid, PreconditionFailed
 from raftlog.host import Complaints, TrioReactor
 from raftlog.host.peer_listener import listen
 

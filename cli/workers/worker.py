@@ -9,12 +9,16 @@ from pathlib import Path
 from cli.supervision import processes
 from cli.supervision.kept_process import KeptProcess
 from cli.workers.notifications import WorkerWatchdog
-from metadata.settings.addresses import Endpoint, parse_address
-from metadata.settings.loading import BrokerSettings
-from metadata.settings.workers import worker_settings
-from partitions.server.host.machine_limits import memory_limit
-from partitions.storage.compaction.memory import BUFFER_SETTING, key_map_bytes_max, processes_max
-from partitions.tools.errors import PreconditionFailed
+from metadata.cluster.settings.addresses import Endpoint, parse_address
+from metadata.cluster.settings.loading import BrokerSettings
+from metadata.cluster.settings.workers import worker_settings
+from partitions.broker.server.host.machine_limits import memory_limit
+from partitions.broker.storage.compaction.memory import (
+    BUFFER_SETTING,
+    key_map_bytes_max,
+    processes_max,
+)
+from partitions.clients.tools.errors import PreconditionFailed
 from raftlog.disk.properties import FILE_NAME, DirectoryLock
 from raftlog.errors import Misconfigured
 

@@ -6,12 +6,12 @@ import sys
 from collections.abc import Iterable
 from typing import Any
 
-from partitions.api.registry import APIS, ServedApi
-from partitions.errors import ErrorCode
-from partitions.wire import ApiKey
-from partitions.wire.apikeys import OWN_SOFTWARE
-from partitions.wire.permissions import DELEGATION_TOKENS, PERMISSIONS, SHARE_GROUP_STATES
-from partitions.wire.schema import ApiRange, WireSchema, load_index, load_schema
+from partitions.broker.api.registry import APIS, ServedApi
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.wire import ApiKey
+from partitions.protocol.wire.apikeys import OWN_SOFTWARE
+from partitions.protocol.wire.permissions import DELEGATION_TOKENS, PERMISSIONS, SHARE_GROUP_STATES
+from partitions.protocol.wire.schema import ApiRange, WireSchema, load_index, load_schema
 
 from .error_meanings import MEANINGS
 from .wire_schemas import OLDER
@@ -19,8 +19,8 @@ from .wire_schemas import OLDER
 _INTRODUCTION = """\
 # APIs and error codes
 
-The Kafka APIs that a broker serves, generated from `partitions/api/registry.py`,
-`partitions/wire/schemas` and `docs/generators/error_meanings.py` by
+The Kafka APIs that a broker serves, generated from `partitions/broker/api/registry.py`,
+`partitions/protocol/wire/schemas` and `docs/generators/error_meanings.py` by
 `make generate`.
 
 A client learns the versions from ApiVersions and uses the highest one that both sides support.
@@ -42,7 +42,7 @@ cluster only for a restore.
 _OWN = f"""\
 What Kafka has no API for is a request of our own, on the same port, with the same authentication,
 ACLs and audit log. They are encoded like Kafka's flexible versions, and their schemas are in
-`partitions/wire/schemas/quorate`. Times are milliseconds since 1970.
+`partitions/protocol/wire/schemas/quorate`. Times are milliseconds since 1970.
 
 ApiVersions lists them only to a client whose `client_software_name` is `{OWN_SOFTWARE}`, so other
 clients see exactly Kafka's list. Apache Kafka lists none: do not send them one.

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from partitions.errors import ErrorCode
+from partitions.protocol.errors import ErrorCode
 
 
 class Meaning(NamedTuple):

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import sys
 
-from partitions.ops.exported_metrics import SECTIONS, WORKERS
-from partitions.ops.groups import GROUPS_MAX, OFFSETS_MAX
-from partitions.ops.partition_metrics import PARTITIONS_MAX, TOPICS_MAX
+from partitions.broker.ops.exported_metrics import SECTIONS, WORKERS
+from partitions.broker.ops.groups import GROUPS_MAX, OFFSETS_MAX
+from partitions.broker.ops.partition_metrics import PARTITIONS_MAX, TOPICS_MAX
 from raftlog.metrics.exposition import FIRST_BUCKET, LAST_BUCKET
 
 from .metric_tables import markdown
@@ -57,7 +57,7 @@ checks their supervisor.
 
 A broker with a copy of the embedded store has [its metrics](store-metrics.md) too.
 
-Generated from `partitions/ops/exported_metrics.py` by
+Generated from `partitions/broker/ops/exported_metrics.py` by
 `make generate`.
 """
 

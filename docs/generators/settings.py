@@ -5,17 +5,17 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable, Mapping
 
-from metadata.settings.definition import ConfigDef, Scope
-from metadata.settings.groups import OF_ONE_GROUP
-from metadata.settings.ignored import GROUPS, NO_EFFECT
-from metadata.settings.rows import UnreadSetting
-from metadata.settings.table import CONFIGS
-from metadata.settings.unsupported import HARMLESS, UNAVAILABLE
+from metadata.cluster.settings.definition import ConfigDef, Scope
+from metadata.cluster.settings.groups import OF_ONE_GROUP
+from metadata.cluster.settings.ignored import GROUPS, NO_EFFECT
+from metadata.cluster.settings.rows import UnreadSetting
+from metadata.cluster.settings.table import CONFIGS
+from metadata.cluster.settings.unsupported import HARMLESS, UNAVAILABLE
 
 _INTRODUCTION = """\
 # Configuration
 
-Every setting, generated from `metadata/settings` by
+Every setting, generated from `metadata/cluster/settings` by
 `make generate`.
 
 A broker reads a TOML file, then the environment, then flags; the later one wins. A setting's

@@ -17,7 +17,7 @@ from pathlib import Path
 from types import UnionType
 from typing import Any, NamedTuple, get_args, get_origin
 
-from partitions.wire.schema import implicit_default
+from partitions.protocol.wire.schema import implicit_default
 
 from . import wire_stubs
 

@@ -1,17 +1,17 @@
 """Writes the types of all messages from the schemas: `python -m docs.generators.wire_stubs`.
 
-The result is one stub per schema in `partitions/wire/stubs`. Only type checkers and editors read
-them; the classes that run are built by `partitions.wire.messages`. A test checks that the stubs are
-up to date.
+The result is one stub per schema in `partitions/protocol/wire/stubs`. Only type checkers and
+editors read them; the classes that run are built by `partitions.protocol.wire.messages`. A test
+checks that the stubs are up to date.
 """
 
 from __future__ import annotations
 
 from pathlib import Path
 
-from partitions.wire.schema import WireField, WireSchema, load_schema
+from partitions.protocol.wire.schema import WireField, WireSchema, load_schema
 
-_WIRE = Path(__file__).parents[2] / "partitions/wire"
+_WIRE = Path(__file__).parents[2] / "partitions/protocol/wire"
 STUBS = _WIRE / "stubs"
 SCHEMAS = _WIRE / "schemas"
 _NOTICE = "# Written by `python -m docs.generators.wire_stubs`; do not edit."
@@ -40,7 +40,7 @@ def _stub(schema: WireSchema) -> str:
     lines = [
         f"{_NOTICE} Versions {schema.first}-{schema.last}.",
         "from collections.abc import Sequence",
-        "from partitions.wire.messages import Message, Records, Request, Response",
+        "from partitions.protocol.wire.messages import Message, Records, Request, Response",
     ]
     for struct, fields in schema.structs.items():
         base = bases.get(struct, "Message") if schema.response else "Message"

@@ -19,7 +19,7 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Mention, Op, mentioned
-from partitions.coordinators.groups.share.share_partition import AcknowledgeType
+from partitions.broker.coordinators.groups.share.share_partition import AcknowledgeType
 
 ACCEPT: Final = int(AcknowledgeType.ACCEPT)
 RELEASE: Final = int(AcknowledgeType.RELEASE)

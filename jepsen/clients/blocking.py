@@ -8,10 +8,10 @@ from typing import Any, Final, TypeVar
 
 from jepsen.clients.client import AsyncClient, Failed, Unknown
 from jepsen.clients.protocol import new_client
-from partitions.client import Address, Client, ClientError, FailureStage, Network
-from partitions.client.security import Security
-from partitions.client.socket_base import NO_SECURITY
-from partitions.client.sockets import Sockets, run
+from partitions.clients.kafka import Address, Client, ClientError, FailureStage, Network
+from partitions.clients.kafka.security import Security
+from partitions.clients.kafka.socket_base import NO_SECURITY
+from partitions.clients.kafka.sockets import Sockets, run
 
 T = TypeVar("T")
 Work = Callable[[Client], Coroutine[Any, Any, T]]

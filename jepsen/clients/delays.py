@@ -21,8 +21,7 @@ from jepsen.checkers.delays import (
 )
 from jepsen.clients.client import Failed, number_in
 from jepsen.clients.protocol import VERSIONS, name_of, outcome
-from partitions import wire
-from partitions.client import (
+from partitions.clients.kafka import (
     ANY,
     Address,
     Client,
@@ -38,9 +37,10 @@ from partitions.client import (
     results,
     topics,
 )
-from partitions.errors import ErrorCode
-from partitions.records import Record, build_batch, iter_records, split_batches
-from partitions.wire import ApiKey
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Record, build_batch, iter_records, split_batches
+from partitions.protocol.wire import ApiKey
 
 DELAY_TOPIC, TARGET = "delay-room", "delay-target"
 _SMALL: Final = {"segment.bytes": "2000"}

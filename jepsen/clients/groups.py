@@ -8,8 +8,8 @@ from typing import Any, Final
 from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.members import Identity, WorkloadGroup, WorkloadMember
 from jepsen.clients.protocol import name_of, outcome
-from partitions.client import ClientError, FailureStage
-from partitions.errors import ErrorCode
+from partitions.clients.kafka import ClientError, FailureStage
+from partitions.protocol.errors import ErrorCode
 
 REFUSALS: Final = frozenset(
     [

@@ -24,7 +24,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from jepsen.clients.client import Failed, Unknown, Unsuitable, number_in
 from jepsen.clients.new_producer import NewProducers
-from partitions.client.sockets import run
+from partitions.clients.kafka.sockets import run
 
 SEND_S: Final = 5.0
 """A record that is not acknowledged within this many seconds has an unknown outcome."""

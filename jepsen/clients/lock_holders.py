@@ -22,8 +22,8 @@ import trio
 
 import metadata
 from jepsen.clients.client import Failed
-from metadata.host.threads import StoreThread, ThreadWork
 from metadata.store.errors import StoreError
+from metadata.store.host.threads import StoreThread, ThreadWork
 from raftlog import launcher
 
 EMBEDDABLE: Final = ("trio", "asyncio", "threads")

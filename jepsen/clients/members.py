@@ -8,8 +8,7 @@ from contextlib import contextmanager
 from typing import Final, NamedTuple
 
 from jepsen.clients.protocol import new_client
-from partitions import wire
-from partitions.client import (
+from partitions.clients.kafka import (
     Address,
     Client,
     ClientError,
@@ -18,7 +17,8 @@ from partitions.client import (
     TopicPartition,
     offsets,
 )
-from partitions.errors import ErrorCode
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
 
 PROTOCOL: Final = "jepsen"
 WAKE_S: Final = 6.0

@@ -23,8 +23,7 @@ from typing import Final
 
 from jepsen.clients.client import Unknown
 from jepsen.clients.protocol import name_of
-from partitions import wire
-from partitions.client import (
+from partitions.clients.kafka import (
     ANY,
     NO_RETRY,
     Address,
@@ -34,9 +33,10 @@ from partitions.client import (
     Network,
     records,
 )
-from partitions.client.routing import LeaderDestination, TopicPartition
-from partitions.errors import ErrorCode
-from partitions.records import Record, build_batch
+from partitions.clients.kafka.routing import LeaderDestination, TopicPartition
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Record, build_batch
 
 AT_FORMER_LEADER: Final = 2
 """The number of batches that are outstanding when the leader changes."""

@@ -1,4 +1,4 @@
-"""Helpers for the test clients that are built on quorate's own Kafka client, `partitions.client`.
+"""Helpers for the test clients that use quorate's own Kafka client, `partitions.clients.kafka`.
 
 Usual client libraries retry by themselves, and hide the brokers' responses. These test clients
 never retry, so the history has every response. They are coroutines, so they run over real sockets
@@ -11,8 +11,7 @@ from collections.abc import Container, Sequence
 from typing import Final
 
 from jepsen.clients.client import Failed, Unknown
-from partitions import wire
-from partitions.client import (
+from partitions.clients.kafka import (
     ANY,
     NO_RETRY,
     Address,
@@ -22,7 +21,8 @@ from partitions.client import (
     FailureStage,
     Network,
 )
-from partitions.wire import ApiKey
+from partitions.protocol import wire
+from partitions.protocol.wire import ApiKey
 
 TIMEOUT_S: Final = 3.0
 VERSIONS: Final = {

@@ -8,10 +8,10 @@ from typing import Final
 
 from jepsen.clients.kafka import REPLICAS_MAX
 from jepsen.clients.protocol import all_topics
-from partitions import wire
-from partitions.client import CONTROLLER, Client, TopicPartition, by_topic, configs, topics
-from partitions.client.cluster import describe_quorum
-from partitions.errors import ErrorCode
+from partitions.clients.kafka import CONTROLLER, Client, TopicPartition, by_topic, configs, topics
+from partitions.clients.kafka.cluster import describe_quorum
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
 
 FEW: Final = (2, 3)
 """A partition that is moved gets one of these replication factors."""

@@ -7,7 +7,7 @@ import json
 from typing import Any, Final
 
 from jepsen.clients.client import Failed, Unknown
-from partitions.registry.codes import NOT_CHANGED
+from partitions.clients.registry.codes import NOT_CHANGED
 
 TIMEOUT_S: Final = 18.0
 """An HTTP request to the schema registry times out after this many seconds. That is longer than the

@@ -9,7 +9,7 @@ from jepsen.checkers.deliveries import REPLACED
 from jepsen.clients.client import Failed, Unknown, number_in
 from jepsen.clients.members import WorkloadGroup
 from jepsen.clients.protocol import name_of, outcome
-from partitions.client import (
+from partitions.clients.kafka import (
     Client,
     ClientError,
     LeaderDestination,
@@ -17,14 +17,14 @@ from partitions.client import (
     configs,
     records,
 )
-from partitions.client.groups.share_consumer import (
+from partitions.clients.kafka.groups.share_consumer import (
     JOINS,
     ClientShareSession,
     PartitionId,
     heartbeat,
 )
-from partitions.errors import ErrorCode
-from partitions.records import Record, build_batch, iter_records, split_batches
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Record, build_batch, iter_records, split_batches
 
 FIRST_MEMBER: Final = "first"
 """A heartbeat with this member id is sent only to make the brokers create the share group. The

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from jepsen.clients.client import Failed, Unknown, number_in
 from jepsen.clients.protocol import name_of, new_client
-from partitions.client import (
+from partitions.clients.kafka import (
     Address,
     ClientError,
     LeaderDestination,
@@ -16,8 +16,8 @@ from partitions.client import (
     records,
     topics,
 )
-from partitions.errors import ErrorCode
-from partitions.records import Record, build_batch, iter_records, split_batches
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Record, build_batch, iter_records, split_batches
 
 TOPIC: Final = "table"
 PARTITIONS: Final = 2

@@ -7,9 +7,9 @@ from typing import Any, Final
 
 from jepsen.clients.client import Failed
 from jepsen.clients.protocol import all_topics, name_of, new_client, outcome
-from partitions.client import Address, Client, ClientError, Network, configs, topics
-from partitions.client.configs import ConfigOwnerType
-from partitions.errors import ErrorCode
+from partitions.clients.kafka import Address, Client, ClientError, Network, configs, topics
+from partitions.clients.kafka.configs import ConfigOwnerType
+from partitions.protocol.errors import ErrorCode
 
 TIMEOUT_S: Final = 5.0
 PREFIX: Final = "admin-"

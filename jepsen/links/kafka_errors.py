@@ -12,9 +12,9 @@ from copy import copy
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from partitions import wire
-from partitions.errors import ErrorCode, KafkaError
-from partitions.wire import ApiKey
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode, KafkaError
+from partitions.protocol.wire import ApiKey
 
 TopicKey = str | bytes
 """A topic's name, or its id in the versions of an API that have no names."""
@@ -92,7 +92,7 @@ def topics_of(header: wire.RequestHeader, request: Any) -> list[TopicKey] | None
 def is_topic_error(key: int, error: ErrorCode) -> bool:
     """Return whether a broker reports this error for topics or partitions, and not for the whole
     request."""
-    from partitions.api.data import fetch_sessions
+    from partitions.broker.api.data import fetch_sessions
 
     if key == ApiKey.FETCH:
         return error not in fetch_sessions.ERRORS
@@ -108,8 +108,8 @@ def is_topic_error(key: int, error: ErrorCode) -> bool:
 def refuse_request(header: wire.RequestHeader, request: Any, error: ErrorCode) -> Any:
     """Build the response of a broker that refuses the whole request. Return None if it would close
     the connection instead."""
-    from partitions.api import BY_KEY, CloseConnection, RequestContext
-    from partitions.security import ANONYMOUS
+    from partitions.broker.api import BY_KEY, CloseConnection, RequestContext
+    from partitions.broker.security import ANONYMOUS
 
     asked = header.client_id, header.api_key, header.api_version
     context = RequestContext(ANONYMOUS, "", "", *asked, 0, 0, 0, lambda key, error: None)

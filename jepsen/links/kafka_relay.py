@@ -28,13 +28,13 @@ from jepsen.links.kafka_errors import (
 )
 from jepsen.links.relay import CLOSED, PassThrough, RelayedChunk
 from jepsen.links.share_errors import RelayedShareSession
-from partitions import wire
-from partitions.errors import ErrorCode
-from partitions.records import HEADER_BYTES, BatchHeader, parse_header
-from partitions.wire import ApiKey
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import HEADER_BYTES, BatchHeader, parse_header
+from partitions.protocol.wire import ApiKey
 
 if TYPE_CHECKING:
-    from partitions.api.data.refused_batches import Origin, RefusedBatches
+    from partitions.broker.api.data.refused_batches import Origin, RefusedBatches
 
 REQUEST_BYTES_MAX: Final = 100 * 1024 * 1024
 """Kafka's default for `socket.request.max.bytes`."""
@@ -76,7 +76,7 @@ class RequestFaults:
 
         Raises ValueError for an API without an implementation here.
         """
-        from partitions.api import BY_KEY
+        from partitions.broker.api import BY_KEY
 
         if key not in BY_KEY:
             raise ValueError(
@@ -318,7 +318,7 @@ class KafkaRelay:
         self, header: wire.RequestHeader, request: Any, error_of: ErrorOf, after_s: float
     ) -> Iterator[RelayedChunk]:
         """Fail some or all topics of a request, and let the broker serve the others."""
-        from partitions.api.data.refused_batches import RefusedBatches
+        from partitions.broker.api.data.refused_batches import RefusedBatches
 
         if self._refused is None:
             self._refused = RefusedBatches()

@@ -11,9 +11,9 @@ from functools import partial
 from typing import Any
 
 from jepsen.links.kafka_errors import TopicRefusal
-from partitions import wire
-from partitions.errors import ErrorCode
-from partitions.wire import ApiKey
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.wire import ApiKey
 
 _Partitions = set[tuple[bytes, int]]
 """Topic ids with partition numbers."""

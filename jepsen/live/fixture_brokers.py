@@ -32,8 +32,8 @@ from jepsen.links.kafka_relay import RequestFaults
 from jepsen.links.proxies import missing, open_proxies
 from jepsen.live.fixture_cluster import Brokers
 from jepsen.live.nemesis import LiveNemesis
-from partitions.errors import ErrorCode
-from partitions.wire import ApiKey
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.wire import ApiKey
 
 E = TypeVar("E", bound=IntEnum)
 END_OF_INPUT: Final = "\x04"

@@ -19,11 +19,11 @@ from jepsen.systems.processes import POLL_S, READY_S
 from jepsen.systems.quorate import Quorate
 from metadata.cluster.acls import ANY
 from metadata.cluster.records import FirstUser
-from partitions import wire
-from partitions.client import Address, Client, CoordinatorDestination
-from partitions.tools.client_settings.security import parse
-from partitions.tools.provisioning import fixture_settings, security, small_disks
-from partitions.tools.provisioning.formatting import format_directory
+from partitions.clients.kafka import Address, Client, CoordinatorDestination
+from partitions.clients.tools.client_settings.security import parse
+from partitions.clients.tools.provisioning import fixture_settings, security, small_disks
+from partitions.clients.tools.provisioning.formatting import format_directory
+from partitions.protocol import wire
 from raftlog import system
 from raftlog.disk.properties import Properties, Voter
 

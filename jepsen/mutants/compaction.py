@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
-from partitions.storage.compaction.filtering import CompactionFilter
-from partitions.storage.compaction.latest_positions import LatestPositions
+from partitions.broker.storage.compaction.filtering import CompactionFilter
+from partitions.broker.storage.compaction.latest_positions import LatestPositions
 
 
 @mutant(fault=14)

@@ -7,16 +7,16 @@ from operator import attrgetter
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
-from partitions.api.data.deliveries import DelayedDeliveries
-from partitions.api.discovery import metadata
-from partitions.delays.delivery import PartitionDelivery
-from partitions.delays.index import Due, DueIndex, WaitingRecord, log_reader
-from partitions.delays.replicas import DelayPartition
-from partitions.delays.state import LeaderState
-from partitions.delays.targets import DeliveryTarget
-from partitions.delays.waiting import WaitingRecords
-from partitions.storage.states import producers
-from partitions.storage.states.producers import ProducerTable
+from partitions.broker.api.data.deliveries import DelayedDeliveries
+from partitions.broker.api.discovery import metadata
+from partitions.broker.delays.delivery import PartitionDelivery
+from partitions.broker.delays.index import Due, DueIndex, WaitingRecord, log_reader
+from partitions.broker.delays.replicas import DelayPartition
+from partitions.broker.delays.state import LeaderState
+from partitions.broker.delays.targets import DeliveryTarget
+from partitions.broker.delays.waiting import WaitingRecords
+from partitions.broker.storage.states import producers
+from partitions.broker.storage.states.producers import ProducerTable
 
 
 @mutant()

@@ -8,14 +8,14 @@ from contextlib import nullcontext, suppress
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
-from partitions.broker.watchdog import Watchdog
-from partitions.replicas import compaction, manager, startup, sweep
-from partitions.replicas.draining.conditions import BrokerConditions
-from partitions.replicas.draining.slow_disk import SlowDisk
-from partitions.replicas.full_disk import DiskGuard
-from partitions.storage import reading, recovery, segment
-from partitions.storage.readers.pool import ReadPool
-from partitions.storage.syncing import PinnedSegment
+from partitions.broker.assembly.watchdog import Watchdog
+from partitions.broker.replicas import compaction, manager, startup, sweep
+from partitions.broker.replicas.draining.conditions import BrokerConditions
+from partitions.broker.replicas.draining.slow_disk import SlowDisk
+from partitions.broker.replicas.full_disk import DiskGuard
+from partitions.broker.storage import reading, recovery, segment
+from partitions.broker.storage.readers.pool import ReadPool
+from partitions.broker.storage.syncing import PinnedSegment
 from raftlog.engine.callbacks import GuardedReactor
 from raftlog.engine.network.frames import has_data
 from raftlog.engine.offline import OfflineGroups

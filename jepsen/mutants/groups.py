@@ -5,16 +5,16 @@ from __future__ import annotations
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
-from partitions.coordinators.groups.assigned import group as assigned_group
-from partitions.coordinators.groups.classic import rebalance
-from partitions.coordinators.groups.classic.group import ClassicGroup
-from partitions.coordinators.groups.consumer.group import ConsumerGroup
-from partitions.coordinators.groups.coordinator import GroupCoordinator
-from partitions.coordinators.groups.first_sizes import FirstSizes
-from partitions.coordinators.groups.idle_offsets import IdleOffsets
-from partitions.coordinators.runtime.appending import Appender
-from partitions.coordinators.runtime.loading import Loader
-from partitions.errors import ErrorCode
+from partitions.broker.coordinators.groups.assigned import group as assigned_group
+from partitions.broker.coordinators.groups.classic import rebalance
+from partitions.broker.coordinators.groups.classic.group import ClassicGroup
+from partitions.broker.coordinators.groups.consumer.group import ConsumerGroup
+from partitions.broker.coordinators.groups.coordinator import GroupCoordinator
+from partitions.broker.coordinators.groups.first_sizes import FirstSizes
+from partitions.broker.coordinators.groups.idle_offsets import IdleOffsets
+from partitions.broker.coordinators.runtime.appending import Appender
+from partitions.broker.coordinators.runtime.loading import Loader
+from partitions.protocol.errors import ErrorCode
 
 
 @mutant(fault=15)

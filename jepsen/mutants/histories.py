@@ -8,11 +8,11 @@ from typing import Any
 from jepsen.mutants.table import Patch, mutant
 from metadata.cluster import decisions
 from metadata.cluster.decisions import recoveries
-from partitions.broker import broker
-from partitions.coordinators.transactions.coordinator import TransactionCoordinator
-from partitions.errors import ErrorCode
-from partitions.recover import restoring
-from partitions.replicas.assignments import AssignedReplicas
+from partitions.broker.assembly import broker
+from partitions.broker.coordinators.transactions.coordinator import TransactionCoordinator
+from partitions.broker.recover import restoring
+from partitions.broker.replicas.assignments import AssignedReplicas
+from partitions.protocol.errors import ErrorCode
 from raftlog.core import divergence
 from raftlog.disk.peer_rounds import write_rounds
 from raftlog.engine import Engine

@@ -5,15 +5,15 @@ from __future__ import annotations
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
-from partitions.api.data.unknown_producers import UnknownProducers
-from partitions.api.framework.controller_calls import ControllerCall
-from partitions.api.framework.leadership import PartitionLeadership
-from partitions.errors import ErrorCode
-from partitions.replicas.interface import AppendOutcome
-from partitions.replicas.replica import PartitionReplica
-from partitions.storage import retention
-from partitions.storage.states.controls import PendingControls
-from partitions.storage.states.producers import ACCEPTED, ProducerTable
+from partitions.broker.api.data.unknown_producers import UnknownProducers
+from partitions.broker.api.framework.controller_calls import ControllerCall
+from partitions.broker.api.framework.leadership import PartitionLeadership
+from partitions.broker.replicas.interface import AppendOutcome
+from partitions.broker.replicas.replica import PartitionReplica
+from partitions.broker.storage import retention
+from partitions.broker.storage.states.controls import PendingControls
+from partitions.broker.storage.states.producers import ACCEPTED, ProducerTable
+from partitions.protocol.errors import ErrorCode
 from raftlog.engine.reachability import PeerReachability
 from raftlog.host.mesh import Mesh
 

@@ -6,9 +6,9 @@ from dataclasses import replace
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
-from partitions.broker.store_members import FollowedVoters
-from partitions.replicas import preferred_leaders
-from partitions.replicas.assignments import AssignedReplicas
+from partitions.broker.assembly.store_members import FollowedVoters
+from partitions.broker.replicas import preferred_leaders
+from partitions.broker.replicas.assignments import AssignedReplicas
 from raftlog.core import Node, changes, replication
 from raftlog.core.progress import ProgressState
 from raftlog.core.replica import RaftReplica

@@ -5,8 +5,8 @@ from __future__ import annotations
 
 from jepsen.mutants.histories import store_no_timelines
 from jepsen.mutants.table import Patch, mutant
-from partitions.broker import directory
-from partitions.replicas import postponement, startup
+from partitions.broker.assembly import directory
+from partitions.broker.replicas import postponement, startup
 from raftlog.engine import opening
 from raftlog.engine.network import identities
 from raftlog.wal.format import FLAG_LOST, RecordKind

@@ -8,13 +8,13 @@ from __future__ import annotations
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
-from partitions.coordinators.groups.coordinator import GroupCoordinator
-from partitions.coordinators.transactions import transaction
-from partitions.coordinators.transactions.coordinator import TransactionCoordinator
-from partitions.errors import ErrorCode, KafkaError
-from partitions.records import split_batches
-from partitions.replicas.replica import PartitionReplica
-from partitions.storage import TransactionEnd
+from partitions.broker.coordinators.groups.coordinator import GroupCoordinator
+from partitions.broker.coordinators.transactions import transaction
+from partitions.broker.coordinators.transactions.coordinator import TransactionCoordinator
+from partitions.broker.replicas.replica import PartitionReplica
+from partitions.broker.storage import TransactionEnd
+from partitions.protocol.errors import ErrorCode, KafkaError
+from partitions.protocol.records import split_batches
 from raftlog.engine import Outcome
 
 

@@ -5,22 +5,22 @@ from __future__ import annotations
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
-from partitions.api.data import committed_sequence
-from partitions.api.share_groups.dead_letters import DeadLetterAccess
-from partitions.broker import group_settings
-from partitions.coordinators.groups.queue_retention import QueueRetention
-from partitions.coordinators.groups.share import isolation
-from partitions.coordinators.groups.share.backoff import RedeliveryBackoff
-from partitions.coordinators.groups.share.leader import GroupRules, LedSharePartition
-from partitions.coordinators.groups.share.reading import ShareReader
-from partitions.coordinators.groups.share.share_partition import (
+from partitions.broker.api.data import committed_sequence
+from partitions.broker.api.share_groups.dead_letters import DeadLetterAccess
+from partitions.broker.assembly import group_settings
+from partitions.broker.coordinators.groups.queue_retention import QueueRetention
+from partitions.broker.coordinators.groups.share import isolation
+from partitions.broker.coordinators.groups.share.leader import GroupRules, LedSharePartition
+from partitions.broker.coordinators.groups.share.reading import ShareReader
+from partitions.broker.coordinators.groups.share.share_partition import (
     DurableState,
     IfIsolated,
     ShareLimits,
     SharePartition,
 )
-from partitions.coordinators.groups.share.state_records import EPOCH_RESTART, ShareSnapshot
-from partitions.errors import ErrorCode, KafkaError
+from partitions.broker.coordinators.groups.share.state_records import EPOCH_RESTART, ShareSnapshot
+from partitions.protocol.errors import ErrorCode, KafkaError
+from partitions.protocol.redelivery_backoff import RedeliveryBackoff
 
 
 @mutant()

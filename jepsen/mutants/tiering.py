@@ -7,16 +7,16 @@ from typing import Any
 from crc32c import crc32c
 
 from jepsen.mutants.table import Patch, mutant
-from partitions.broker.object_store import ClusterObjectStore
+from partitions.broker.assembly.object_store import ClusterObjectStore
+from partitions.broker.storage.remote.objects import Packer
+from partitions.broker.storage.remote.segments import parse_key
+from partitions.broker.storage.remote.tier import Tier
+from partitions.broker.tiering import deleted_topics, local_copies, ownership
+from partitions.broker.tiering.claim import Claim
+from partitions.broker.tiering.garbage import RemoteGarbage
+from partitions.broker.tiering.leader import TierLeader
+from partitions.broker.tiering.ownership import Ownership
 from partitions.object_stores.seam import ObjectStoreError
-from partitions.storage.remote.objects import Packer
-from partitions.storage.remote.segments import parse_key
-from partitions.storage.remote.tier import Tier
-from partitions.tiering import deleted_topics, local_copies, ownership
-from partitions.tiering.claim import Claim
-from partitions.tiering.garbage import RemoteGarbage
-from partitions.tiering.leader import TierLeader
-from partitions.tiering.ownership import Ownership
 
 
 @mutant()

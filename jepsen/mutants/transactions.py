@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
-from partitions.coordinators.transactions import transaction
-from partitions.coordinators.transactions.markers import MarkerSender
-from partitions.replicas.replica import PartitionReplica
+from partitions.broker.coordinators.transactions import transaction
+from partitions.broker.coordinators.transactions.markers import MarkerSender
+from partitions.broker.replicas.replica import PartitionReplica
 
 
 @mutant(fault=11)

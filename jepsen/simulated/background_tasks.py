@@ -13,8 +13,8 @@ from jepsen.simulated.client import PARTITIONS, TOPIC, raise_refusal
 from jepsen.simulated.context import SimulatedContext
 from jepsen.workloads.copy import CopyWorkload
 from jepsen.workloads.queue import QueueWorkload
-from partitions.client import ClientError
-from partitions.errors import ErrorCode
+from partitions.clients.kafka import ClientError
+from partitions.protocol.errors import ErrorCode
 from partitions.testing.client import SimClient
 from partitions.testing.copies import Violation
 from partitions.testing.leader_visibility import HEALED_US, check_healed, check_leaders

@@ -9,8 +9,8 @@ from random import Random
 from typing import Any, Final
 
 from jepsen.clients.client import Failed, Unknown, number_in
-from partitions.client import ClientError
-from partitions.records import Record, build_batch
+from partitions.clients.kafka import ClientError
+from partitions.protocol.records import Record, build_batch
 from partitions.testing.client import ProducerIdentity, SimClient
 from partitions.testing.cluster import SimCluster
 from partitions.testing.consumer import SimConsumer

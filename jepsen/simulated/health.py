@@ -11,8 +11,8 @@ from collections import defaultdict, deque
 from collections.abc import Iterator
 from typing import Final
 
-from partitions.replicas import redundancy
-from partitions.replicas.reliability import LAG_MAX_US
+from partitions.broker.replicas import redundancy
+from partitions.broker.replicas.reliability import LAG_MAX_US
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import SETTLE_US, Violation
 from raftlog.engine import Engine, Group

@@ -10,7 +10,7 @@ from typing import Any
 from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.members import OVER, WorkloadGroup, WorkloadMember
 from jepsen.simulated.client import PARTITIONS, TOPIC, QueueClient
-from partitions.client import ClientError
+from partitions.clients.kafka import ClientError
 from partitions.testing.consumer import SimConsumer
 from partitions.testing.tasks import Promise
 

@@ -20,8 +20,8 @@ from jepsen.faults.evidence import Evidence
 from jepsen.faults.schedule import Fault
 from jepsen.simulated.system import FaultedBrokers, try_start
 from metadata.cluster.decisions.balance import has_majority
-from partitions.client import ClientError
-from partitions.replicas.directories import partition_directories
+from partitions.broker.replicas.directories import partition_directories
+from partitions.clients.kafka import ClientError
 from partitions.testing.broker import SimBroker
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import Violation

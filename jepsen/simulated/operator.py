@@ -33,9 +33,8 @@ from metadata.cluster.decisions.balance import (
 from metadata.cluster.feature_levels import ARRIVALS
 from metadata.cluster.image import MetadataImage, Partition
 from metadata.cluster.records import OperationKind
-from metadata.settings.delays import DELAY_TARGET
-from partitions import wire
-from partitions.client import (
+from metadata.cluster.settings.delays import DELAY_TARGET
+from partitions.clients.kafka import (
     CONTROLLER,
     ClientError,
     TopicPartition,
@@ -47,8 +46,9 @@ from partitions.client import (
     results,
     topics,
 )
-from partitions.errors import ErrorCode
-from partitions.records import Record, build_batch, stamp
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Record, build_batch, stamp
 from partitions.testing.client import SimClient
 from partitions.testing.copies import Violation
 from partitions.testing.network import US

@@ -14,9 +14,9 @@ from typing import Final, TypeAlias
 from jepsen.clients.protocol import new_client
 from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.context import SimulatedContext
-from partitions import wire
-from partitions.client import Client, ClientError, CoordinatorDestination
-from partitions.errors import ErrorCode
+from partitions.clients.kafka import Client, ClientError, CoordinatorDestination
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
 from partitions.testing.copies import Violation
 
 Heartbeat: TypeAlias = """(

@@ -11,10 +11,10 @@ from contextlib import suppress
 from typing import Final
 
 from jepsen.simulated.context import SimulatedContext
-from partitions.client import ClientError
-from partitions.records import HEADER_BYTES, Record, build_batch
-from partitions.replicas.replica import PartitionReplica
-from partitions.storage.remote.segments import parse_key
+from partitions.broker.replicas.replica import PartitionReplica
+from partitions.broker.storage.remote.segments import parse_key
+from partitions.clients.kafka import ClientError
+from partitions.protocol.records import HEADER_BYTES, Record, build_batch
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import SETTLE_US, Violation, settle
 from partitions.testing.transactions import TransactionalProducer

@@ -21,7 +21,11 @@ from jepsen.simulated.client import PARTITION_OF_KEY, PARTITIONS, TOPIC, QueueCl
 from jepsen.simulated.member import MemberClient
 from jepsen.simulated.transactions import SimTransactionClient
 from jepsen.workloads import delay
-from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
+from partitions.protocol.internal_topics import (
+    CONSUMER_OFFSETS,
+    SHARE_GROUP_STATE,
+    TRANSACTION_STATE,
+)
 from partitions.testing.broker import SETTINGS, SimBroker
 from partitions.testing.cluster import SimCluster
 from partitions.testing.network import US, address_of

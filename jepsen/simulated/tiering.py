@@ -21,10 +21,10 @@ from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.context import SimulatedContext
 from jepsen.workloads.copy import CopyWorkload
 from jepsen.workloads.queue import QueueWorkload
-from partitions.client import ClientError
+from partitions.broker.storage.remote.reader import RemoteCounters
+from partitions.clients.kafka import ClientError
 from partitions.object_stores.seam import ObjectStoreDenied, ObjectStoreUnavailable
-from partitions.records import Record, build_batch
-from partitions.storage.remote.reader import RemoteCounters
+from partitions.protocol.records import Record, build_batch
 from partitions.testing.cluster import SimCluster
 from partitions.testing.network import US
 from partitions.testing.object_store import Fate

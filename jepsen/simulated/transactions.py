@@ -13,9 +13,9 @@ from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.members import WorkloadGroup, WorkloadMember
 from jepsen.simulated.client import PARTITION_OF_KEY, PARTITIONS, SEND_US, raise_refusal
 from jepsen.simulated.member import MemberClient
-from partitions.client import ClientError
-from partitions.coordinators.transactions.transaction import LAST_EPOCH
-from partitions.errors import ErrorCode
+from partitions.broker.coordinators.transactions.transaction import LAST_EPOCH
+from partitions.clients.kafka import ClientError
+from partitions.protocol.errors import ErrorCode
 from partitions.testing.tasks import within
 from partitions.testing.transactions import SimCommitter, TransactionalProducer
 

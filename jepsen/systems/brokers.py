@@ -18,9 +18,9 @@ from jepsen.links.kafka_relay import KafkaRelay, RequestFaults
 from jepsen.links.relay import PassThrough, Relay
 from jepsen.systems.kafka_clients import KafkaClients, group_name
 from jepsen.systems.processes import Processes
-from partitions import wire
-from partitions.client import Address, CoordinatorDestination, TopicPartition
-from partitions.client.security import Security
+from partitions.clients.kafka import Address, CoordinatorDestination, TopicPartition
+from partitions.clients.kafka.security import Security
+from partitions.protocol import wire
 
 
 class ClientSecurity(NamedTuple):

@@ -21,12 +21,12 @@ from jepsen.clients.share_groups import ShareClient
 from jepsen.clients.subprocess_client import SubprocessClient
 from jepsen.clients.topics import TopicsClient
 from jepsen.workloads.queue import KEYS
-from partitions import client as protocol
-from partitions.client import Address, ClientError, topics
-from partitions.client.groups import descriptions
-from partitions.client.security import Security
-from partitions.client.sockets import Sockets, run
-from partitions.errors import ErrorCode
+from partitions.clients import kafka as protocol
+from partitions.clients.kafka import Address, ClientError, topics
+from partitions.clients.kafka.groups import descriptions
+from partitions.clients.kafka.security import Security
+from partitions.clients.kafka.sockets import Sockets, run
+from partitions.protocol.errors import ErrorCode
 from raftlog.addresses import join
 
 

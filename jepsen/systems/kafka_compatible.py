@@ -24,8 +24,8 @@ from jepsen.systems.kafka_clients import KafkaClients
 from jepsen.systems.processes import POLL_S
 from jepsen.systems.system import NODES
 from jepsen.workloads import share
-from partitions.client import Address, ClientError, FailureStage, configs
-from partitions.client.sockets import run
+from partitions.clients.kafka import Address, ClientError, FailureStage, configs
+from partitions.clients.kafka.sockets import run
 from raftlog.addresses import InvalidAddress, split
 
 REPLICAS: Final = 3

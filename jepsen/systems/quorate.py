@@ -27,7 +27,7 @@ from jepsen.systems.kafka_clients import KafkaClients
 from jepsen.systems.processes import READY_S
 from jepsen.systems.quorate_nodes import QuorateNodes
 from jepsen.workloads import share
-from partitions.client.cluster import describe_quorum
+from partitions.clients.kafka.cluster import describe_quorum
 from raftlog.metrics.parsing import families
 
 JOINS_S: Final = 15.0

@@ -7,14 +7,14 @@ from collections.abc import Callable, Mapping
 from metadata.cluster.feature_levels import AGREED_RETENTION, ARRIVALS
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.records import ConfigResource, ConfigResourceType
-from metadata.settings import BrokerLayers, broker_value, retention
-from metadata.settings.topics import BY_TIMESTAMP, RETENTION_BASIS
+from metadata.cluster.settings import BrokerLayers, broker_value, retention
+from metadata.cluster.settings.topics import BY_TIMESTAMP, RETENTION_BASIS
 
 ALL_BROKERS = ConfigResource(ConfigResourceType.BROKER, "")
 """The resource with the default settings of all brokers."""
 BROKER_FILES = ConfigResource(ConfigResourceType.BROKER, "files")
 """The resource with the retention that the brokers' files agree on. Only the controller changes it
-(`metadata.quorum.retention_agreement`), and earlier releases ignore it."""
+(`metadata.cluster.quorum.retention_agreement`), and earlier releases ignore it."""
 
 
 class LiveSettings:

@@ -16,7 +16,7 @@ from metadata.cluster.codec import settings_in
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.records import ConfigResource, ConfigResourceType, TopicCreated
-from metadata.settings import TopicConfig, topic_config
+from metadata.cluster.settings import TopicConfig, topic_config
 from raftlog.types import Entry, EntryKind
 
 

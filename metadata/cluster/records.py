@@ -140,7 +140,7 @@ class VotersSet:
     """Records which brokers should be the voters of the metadata quorum.
 
     Like a partition's assignment, this is only a goal. The Raft configuration says who really
-    votes, and the controller changes that step by step (`metadata.quorum.members`).
+    votes, and the controller changes that step by step (`metadata.cluster.quorum.members`).
     """
 
     nodes: tuple[int, ...]
@@ -191,7 +191,7 @@ class OwnerTokenSet:
     """Sets the token that shows that this cluster owns its folder in the object store.
 
     The token is written to the object store after this record is committed.
-    `partitions.tiering.ownership` has the rules.
+    `partitions.broker.tiering.ownership` has the rules.
     """
 
     generation: int

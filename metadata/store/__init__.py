@@ -17,8 +17,8 @@ A member is a process with a replica of the store.
 - `values`, `errors` and `tls` are the types of the public API, and `arguments` validates what
   programs pass to it.
 
-Nothing here does input or output, and the only clock is the reactor's. `metadata.host` runs this
-logic on trio.
+These modules do no input or output, and their only clock is the reactor's. The folder `host` runs
+them on trio and has the public API, and `etcd` serves etcd's v3 API.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 A file consists of MAGIC, the parts of a snapshot of the state machine, and a CRC-32C of everything
 before it. A member sends the parts one by one, and each takes a few milliseconds.
-`metadata.etcd.snapshots` handles etcd's files, and `stale_snapshots` the parts that a member
+`metadata.store.etcd.snapshots` handles etcd's files, and `stale_snapshots` the parts that a member
 without a majority sends.
 
 A restored store is a new store. Its revisions (`first_revision`) and sessions start above any that

@@ -17,12 +17,12 @@ from typing import Any, Final, NamedTuple
 import trio
 from pysyncobj.config import FAIL_REASON, SyncObjConf
 
-from metadata.host.bootstrap import PAUSE_MAX_S, REMINDER_S
-from metadata.host.green_threads import refuse_green_threads
-from metadata.host.locking import call_locked, call_soon
-from metadata.host.member import LocalStore
-from metadata.host.opening import open_store
 from metadata.store.errors import Closed, MemberLost, NotAMember, Refused, StoreError, TooLarge
+from metadata.store.host.bootstrap import PAUSE_MAX_S, REMINDER_S
+from metadata.store.host.green_threads import refuse_green_threads
+from metadata.store.host.locking import call_locked, call_soon
+from metadata.store.host.member import LocalStore
+from metadata.store.host.opening import open_store
 from metadata.store.operations import CallObjects
 from metadata.store.values import MemberStatus
 from metadata.syncobj.initial_values import recorded_in

@@ -20,7 +20,6 @@ from pysyncobj import config
 from pysyncobj.node import Node, TCPNode
 from pysyncobj.syncobj import SyncObjConsumer, SyncObjException, replicated_sync
 
-from metadata.host.member import LocalStore
 from metadata.store.arguments import (
     InvalidOption,
     flag,
@@ -31,6 +30,7 @@ from metadata.store.arguments import (
     wait_s,
     wrong_type,
 )
+from metadata.store.host.member import LocalStore
 from metadata.store.member_checks import check_address
 from metadata.store.values import MemberStatus
 from metadata.syncobj import state_file

@@ -35,7 +35,7 @@ from raftlog.system import cgroup_memory_limits  # noqa: E402
 
 CHECKOUT: Final = Path(compiled.FOLDER).resolve()
 PACKAGES: Final = ("raftlog", "metadata", "partitions", "jepsen")
-TOOLS: Final = ROOT / "partitions" / "tools"
+TOOLS: Final = ROOT / "partitions" / "clients" / "tools"
 """No compiled module imports these, so a build neither copies nor hashes them."""
 C_FILES: Final = ("loader.c", "lookups.c", "lookups.h", "quick.h")
 RECIPE: Final = ("build.py", "modules.txt", "translate.py", *C_FILES)

@@ -1,22 +1,25 @@
-"""Assembles a broker from its components. It has no sockets, threads or clock of its own.
+"""The broker. Its parts, from the client inwards:
 
-`partitions.server.host` runs it on trio, and `partitions.testing` on virtual time.
+- `server` has the protocol of a client's connection (`session`), and the process that runs a broker
+  on trio (`host`).
+- `assembly` puts a broker together, without sockets or a clock.
+- `ops` has its metrics and health checks, and `loggers` its log levels.
+- `api` has a handler for each Kafka API. A handler returns a response, or a `pending` one.
+- `security` has authentication, principals, ACLs and quotas.
+- `coordinators` runs groups and transactions, `delays` delivers delayed records, and `tiering`
+  uploads segments to tiered storage.
+- `replicas` presents a partition's Raft group in Kafka's terms: leader epoch, high watermark, acks.
+- `storage` keeps a partition's log in Kafka's on-disk layout.
+- `recover` repairs the data directory of a stopped broker.
 
-- `broker` builds the components, each from those before it: the engine, the metadata, the
-  `control_plane`, the replicas, and the `services` of request handlers.
-- At a start, `directory` checks the data directory, `metadata_keeper` opens the metadata log, and
-  `rewound` empties a replica that was ahead of a restored cluster. `level_marker` records the
-  feature level on disk.
-- `component_settings`, `group_settings`, `sasl_rules` and `descriptor_budget` turn settings into
-  what the components need.
-- `controller_access` forwards requests to the controller, and `schema_lookup` finds the schemas
-  against which records are validated.
-- `log_cleaning` schedules retention, compaction and tiering. `log_scrubbing` looks for damaged
-  data, and `table_upkeep` repairs indexes.
-- `object_store` guards the access to tiered storage, and `object_store_proofs` helps to prove that
-  all brokers share one object store.
-- `store`, `store_members` and `store_root` run the embedded key-value store.
-- `operations` feeds metrics and health checks, `stop_permission` answers `/can-stop`, and
-  `leadership_log` logs changes of leaders.
-- `protected` and `watchdog` end the process when its state can no longer be trusted.
+Rules:
+
+- Handlers are synchronous, and reach the rest of the broker through the `services` of their family
+  of APIs.
+- A batch goes from the socket to the disk as bytes. Its records are checked, and not encoded again.
+- Every pending response has a deadline.
+- Only `server.host` imports trio.
+
+Start with `assembly.broker.Broker`. Then follow a Produce request through `server.session`,
+`api.data.produce` and `replicas.replica`.
 """

@@ -26,8 +26,13 @@ from crc32c import crc32c
 from obstore.exceptions import BaseError
 from obstore.store import AzureStore, GCSStore, S3Store
 
+from metadata.cluster.settings.tiering.url import (
+    BROKER_INPUTS,
+    InputNames,
+    ObjectStoreUrl,
+    plain_endpoint,
+)
 from metadata.input import files
-from metadata.settings.tiering.url import BROKER_INPUTS, InputNames, ObjectStoreUrl, plain_endpoint
 from partitions.object_stores.cloud_errors import (
     ChecksumWanted,
     Unexplained404,

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from http import HTTPStatus
 
-from metadata.settings.tiering.url import BROKER_INPUTS, InputNames
+from metadata.cluster.settings.tiering.url import BROKER_INPUTS, InputNames
 from partitions.object_stores.seam import (
     ObjectMissing,
     ObjectStoreDenied,

@@ -21,8 +21,8 @@ from typing import Generic, TypeVar
 import trio
 
 from metadata.cluster.live_settings import LiveSettings
-from metadata.settings.tiering import READS_MAX, UPLOADS_MAX
-from metadata.settings.tiering.url import ObjectStoreUrl
+from metadata.cluster.settings.tiering import READS_MAX, UPLOADS_MAX
+from metadata.cluster.settings.tiering.url import ObjectStoreUrl
 from partitions.object_stores.backend import ObjectStoreBackend
 from partitions.object_stores.folder import Folder
 from partitions.object_stores.seam import (

@@ -77,12 +77,12 @@ class FixedPort:
             if is_controller:
                 clusters.stop()  # It runs if only a conftest.py has asked for workers.
             if not clusters.session:
-                import_module("..fixture.ports", __package__).check(clusters.port)
+                import_module("..clients.fixture.ports", __package__).check(clusters.port)
                 if not is_controller:
                     self._start_before_imports()
 
     def _reserve(self) -> None:
-        reserved = import_module("..fixture.port_lock", __package__).reserved
+        reserved = import_module("..clients.fixture.port_lock", __package__).reserved
         only_collects = self._config.known_args_namespace.collectonly
         self._reservation.enter_context(reserved(self._clusters.port, only_collects=only_collects))
 

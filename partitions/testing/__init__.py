@@ -1,8 +1,8 @@
 """The public test kit that simulates whole brokers.
 
 Three brokers, their peers' connections, their clients and their disks run in one thread on virtual
-time (`raftlog.testing`). The brokers are real ones (`partitions.broker.broker` with its sessions),
-and clients send real frames. All randomness comes from the seed.
+time (`raftlog.testing`). The brokers are real ones (`partitions.broker.assembly.broker` with its
+sessions), and clients send real frames. All randomness comes from the seed.
 
     cluster = SimCluster(seed=7)
     cluster.start()

@@ -12,16 +12,20 @@ from random import Random
 
 from metadata.cluster.leaders import NOBODY
 from metadata.cluster.records import AdvertisedListener
-from metadata.settings import BrokerSettings, load_settings
-from metadata.settings.peers import would_demand_login
-from partitions.broker.broker import Broker, BrokerHost
-from partitions.broker.control_plane import Addresses
-from partitions.broker.descriptor_budget import STORAGE, divide
-from partitions.server.host.stalled_clients import StallDetector
-from partitions.server.request_budget import RequestBudget
-from partitions.storage import FileLimits
-from partitions.storage.compaction.compact import attempt
-from partitions.storage.compaction.job import CompactionFailure, CompactionJob, CompactionResult
+from metadata.cluster.settings import BrokerSettings, load_settings
+from metadata.cluster.settings.peers import would_demand_login
+from partitions.broker.assembly.broker import Broker, BrokerHost
+from partitions.broker.assembly.control_plane import Addresses
+from partitions.broker.assembly.descriptor_budget import STORAGE, divide
+from partitions.broker.server.host.stalled_clients import StallDetector
+from partitions.broker.server.request_budget import RequestBudget
+from partitions.broker.storage import FileLimits
+from partitions.broker.storage.compaction.compact import attempt
+from partitions.broker.storage.compaction.job import (
+    CompactionFailure,
+    CompactionJob,
+    CompactionResult,
+)
 from partitions.testing.mesh import SimMesh
 from partitions.testing.object_store import MemoryBucket, MemoryObjectStore
 from partitions.testing.serving import LinkedConnection, ServerConnection
@@ -76,7 +80,7 @@ COMPACTION_START_US = 20_000
 
 
 class SimCompactor:
-    """Implements `partitions.replicas.compaction.Compactor` without a child process.
+    """Implements `partitions.broker.replicas.compaction.Compactor` without a child process.
 
     A compaction waits for a virtual time that depends on its size, and then does all its work at
     once.

@@ -1,4 +1,4 @@
-"""The client of simulations: a `partitions.client.Client` that keeps trying.
+"""The client of simulations: a `partitions.clients.kafka.Client` that keeps trying.
 
 It retries every retriable error, also of writes, until `patience_us` has passed. So a ClientError
 that is `retriable` means that it has given up, and any other that a broker has refused. Each call
@@ -10,8 +10,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final, NamedTuple, TypeVar
 
-from partitions import wire
-from partitions.client import (
+from partitions.clients.kafka import (
     ANY,
     CONTROLLER,
     Address,
@@ -27,9 +26,10 @@ from partitions.client import (
     results,
     topics,
 )
-from partitions.errors import ErrorCode
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.wire import ApiKey
 from partitions.testing.network import US, SimNetwork, address_of
-from partitions.wire import ApiKey
 from raftlog.types import ReplicaId
 
 T = TypeVar("T")

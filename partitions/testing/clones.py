@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from partitions.storage.remote.folders import cluster_prefix, marker_key
+from partitions.broker.storage.remote.folders import cluster_prefix, marker_key
 from partitions.testing.broker import CLUSTER_ID
 from partitions.testing.cluster import SimCluster
 

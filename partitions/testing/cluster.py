@@ -10,7 +10,7 @@ from itertools import count
 from random import Random
 from typing import Any, TypeVar
 
-from partitions.replicas.replica import PartitionReplica
+from partitions.broker.replicas.replica import PartitionReplica
 from partitions.testing.broker import SimBroker
 from partitions.testing.client import SimClient
 from partitions.testing.network import SimNetwork, address_of
@@ -74,7 +74,7 @@ class SimCluster:
                 broker.start()
 
     def network(self) -> SimNetwork:
-        """The network for a new `partitions.client.Client`, with its own address."""
+        """The network for a new `partitions.clients.kafka.Client`, with its own address."""
         return SimNetwork(self.world, self.new_address(), sends_at_once=True)
 
     def client(self) -> SimClient:

@@ -6,9 +6,9 @@ from __future__ import annotations
 from collections.abc import Coroutine, Sequence
 from typing import Any, TypeVar
 
-from partitions import wire
-from partitions.client import Address, Client, RetryPolicy
+from partitions.clients.kafka import Address, Client, RetryPolicy
 from partitions.object_stores.seam import BytesContent, ObjectListing, ObjectStoreError
+from partitions.protocol import wire
 from partitions.testing.cluster import SimCluster
 from partitions.testing.network import SimConnection, SimNetwork
 from partitions.testing.object_store import MemoryBucket, MemoryObjectStore
@@ -92,7 +92,7 @@ class SimCommand(SimNetwork):
         await self.if_alive()
         return results
 
-    # --- `partitions.copy.backup.repository.Objects`
+    # --- `partitions.clients.copy.backup.repository.Objects`
 
     async def _ask(self, operation: str, *arguments: object) -> Any:
         await self.calling(operation)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from partitions.client import ClientError
-from partitions.client.offsets import EARLIEST
-from partitions.errors import ErrorCode
-from partitions.records import Record, iter_records, with_visibility
+from partitions.clients.kafka import ClientError
+from partitions.clients.kafka.offsets import EARLIEST
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Record, iter_records, with_visibility
 from partitions.testing.client import FetchedPartition, SimClient
 from partitions.testing.copies import Violation
 

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from hashlib import sha256
 
-from partitions.records import split_batches
-from partitions.replicas.directories import partition_directories
-from partitions.replicas.replica import PartitionReplica
+from partitions.broker.replicas.directories import partition_directories
+from partitions.broker.replicas.replica import PartitionReplica
+from partitions.protocol.records import split_batches
 from partitions.testing.cluster import SimCluster
 
 SETTLE_US = 20_000_000

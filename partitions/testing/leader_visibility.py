@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from partitions.client import NO_RETRY, Client, ClientError
+from partitions.clients.kafka import NO_RETRY, Client, ClientError
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import Violation
 from partitions.testing.network import address_of

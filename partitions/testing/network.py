@@ -8,9 +8,9 @@ from collections.abc import Awaitable, Callable, Coroutine, Generator, Sequence
 from functools import partial
 from typing import Any, Final, TypeVar
 
-from partitions import wire
-from partitions.client import Address
-from partitions.client.pipeline import PipelinedCall, RequestPipeline
+from partitions.clients.kafka import Address
+from partitions.clients.kafka.pipeline import PipelinedCall, RequestPipeline
+from partitions.protocol import wire
 from partitions.testing.tasks import Promise, sleep, spawn, within
 from partitions.testing.world import KAFKA_PORT, SimWorld, host_of, node_of
 from raftlog.seams import Timer

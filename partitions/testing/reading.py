@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from partitions.client import Client, TopicPartition, offsets, records, results
-from partitions.records import Record, iter_records, with_visibility
+from partitions.clients.kafka import Client, TopicPartition, offsets, records, results
+from partitions.protocol.records import Record, iter_records, with_visibility
 
 
 async def bounds(client: Client, name: str, partition: int = 0) -> tuple[int, int]:

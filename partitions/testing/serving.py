@@ -1,15 +1,19 @@
 """The broker's side of a simulated client connection, in place of
-`partitions.server.host.listener`."""
+`partitions.broker.server.host.listener`."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from partitions.api import SessionServices
-from partitions.server.host.stalled_clients import ConnectionProgress, StallDetector, progress_of
-from partitions.server.limits import SessionLimits
-from partitions.server.request_budget import RequestBudget
-from partitions.server.session import KafkaSession
+from partitions.broker.api import SessionServices
+from partitions.broker.server.host.stalled_clients import (
+    ConnectionProgress,
+    StallDetector,
+    progress_of,
+)
+from partitions.broker.server.limits import SessionLimits
+from partitions.broker.server.request_budget import RequestBudget
+from partitions.broker.server.session import KafkaSession
 from partitions.testing.client_links import ClientLink, Pipe
 from partitions.testing.world import LISTENER, SimWorld
 from raftlog.testing.reactor import VirtualProcess

@@ -6,23 +6,23 @@ from collections import Counter
 from collections.abc import Callable
 from functools import partial
 
-from partitions.object_stores.seam import PAGE_OBJECTS_MAX, ObjectStoreError
-from partitions.replicas.replica import PartitionReplica
-from partitions.storage.remote.folders import partition_prefix, topic_prefix
-from partitions.storage.remote.index import RemoteIndex
-from partitions.storage.remote.manifest import (
+from partitions.broker.replicas.replica import PartitionReplica
+from partitions.broker.storage.remote.folders import partition_prefix, topic_prefix
+from partitions.broker.storage.remote.index import RemoteIndex
+from partitions.broker.storage.remote.manifest import (
     RemoteManifest,
     decode_head,
     parse_head,
     read_manifest,
 )
-from partitions.storage.remote.segments import RemoteSegment, parse_key
+from partitions.broker.storage.remote.segments import RemoteSegment, parse_key
+from partitions.broker.tiering.turns import RECENT_SEGMENTS
+from partitions.object_stores.seam import PAGE_OBJECTS_MAX, ObjectStoreError
 from partitions.testing.broker import CLUSTER_ID
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import SETTLE_US, Violation
 from partitions.testing.object_store import MemoryBucket, MemoryObjectStore
 from partitions.testing.tasks import Promise
-from partitions.tiering.turns import RECENT_SEGMENTS
 
 _POLL_US = 50_000
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from enum import Enum, auto
 
-from partitions.records import set_create_time
-from partitions.records.header import NO_TIMESTAMP
+from partitions.protocol.records import set_create_time
+from partitions.protocol.records.header import NO_TIMESTAMP
 
 OLD_MS = 3 * 86_400_000
 

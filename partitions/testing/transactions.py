@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from partitions import wire
-from partitions.client import CoordinatorDestination, KeyType
+from partitions.clients.kafka import CoordinatorDestination, KeyType
+from partitions.protocol import wire
+from partitions.protocol.wire import ApiKey
 from partitions.testing.client import VERSIONS, ProducerIdentity, SimClient
 from partitions.testing.network import SimNetwork
-from partitions.wire import ApiKey
 
 VERSIONS_2: Final = VERSIONS | {ApiKey.PRODUCE: 12, ApiKey.TXN_OFFSET_COMMIT: 5, ApiKey.END_TXN: 5}
 

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 import pytest
 
 from cli.main import main
-from partitions import wire
-from partitions.client import NO_RETRY, Address, Client
-from partitions.client.sockets import Sockets
+from partitions.clients.kafka import NO_RETRY, Address, Client
+from partitions.clients.kafka.sockets import Sockets
+from partitions.protocol import wire
 from partitions.testing import SimCluster
 from partitions.testing.logs import quiet_logs
 from tests.cli.mock_cluster import MockCluster, mock_cluster
@@ -81,9 +81,9 @@ def send_commands_to(cluster: SimCluster, monkeypatch: pytest.MonkeyPatch) -> No
     """For the rest of a test."""
     monkeypatch.setenv("QUORATE_BOOTSTRAP", ",".join(map(str, cluster.bootstrap)))
     monkeypatch.setattr(
-        "partitions.tools.admin.connecting.network", lambda target: cluster.network()
+        "partitions.clients.tools.admin.connecting.network", lambda target: cluster.network()
     )
-    monkeypatch.setattr("partitions.client.sockets.run", cluster.run)
+    monkeypatch.setattr("partitions.clients.kafka.sockets.run", cluster.run)
 
 
 def answering(*responses: wire.Response) -> Client:

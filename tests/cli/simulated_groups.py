@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from partitions import wire
-from partitions.client import (
+from partitions.broker.coordinators.groups.classic.consumer_metadata import encode_assignment
+from partitions.clients.kafka import (
     Client,
     CoordinatorDestination,
     RetryPolicy,
@@ -17,11 +17,11 @@ from partitions.client import (
     records,
     topics,
 )
-from partitions.coordinators.groups.classic.consumer_metadata import encode_assignment
-from partitions.records import Record, build_batch
+from partitions.protocol import wire
+from partitions.protocol.records import Record, build_batch
+from partitions.protocol.wire import ApiKey
 from partitions.testing import SimCluster
 from partitions.testing.network import SimConnection
-from partitions.wire import ApiKey
 from tests.cli.conftest import send_commands_to
 
 T0, T1 = TopicPartition("t", 0), TopicPartition("t", 1)

@@ -11,7 +11,7 @@ from types import ModuleType
 import pytest
 
 from cli.exits import ExitCode
-from metadata.settings.loading import BrokerSettings
+from metadata.cluster.settings.loading import BrokerSettings
 from raftlog.errors import CorruptLog, DiskFailed, Misconfigured
 from tests.cli.conftest import Runner
 
@@ -35,7 +35,7 @@ def host(monkeypatch: pytest.MonkeyPatch) -> Callable[[Callable[[BrokerSettings]
     """Puts a function in the place of the broker."""
 
     def install(run_broker: Callable[[BrokerSettings], None]) -> None:
-        module = ModuleType("partitions.server.host")
+        module = ModuleType("partitions.broker.server.host")
         module.run_broker = run_broker  # type: ignore[attr-defined]
         monkeypatch.setitem(sys.modules, module.__name__, module)
 
@@ -116,7 +116,7 @@ def test_a_broker_of_dev_stops_when_dev_is_gone(config: Path) -> None:
     """The other end of standard input closes: the process gets SIGTERM."""
     script = (
         "import signal, sys, types\n"
-        "module = types.ModuleType('partitions.server.host')\n"
+        "module = types.ModuleType('partitions.broker.server.host')\n"
         "module.run_broker = lambda settings: (print('up', flush=True), signal.pause())\n"
         "sys.modules[module.__name__] = module\n"
         "from cli.main import main\n"

@@ -9,12 +9,12 @@ import pytest
 
 from cli.commands import client as command
 from cli.exits import ExitCode
-from partitions.api.framework.client_traffic import ConnectionMeter
-from partitions.client import Client, ClientError, TopicPartition, records, topics
-from partitions.errors import ErrorCode, KafkaError
-from partitions.records import Record, build_batch
-from partitions.tools.admin import clients
-from partitions.wire import ApiKey
+from partitions.broker.api.framework.client_traffic import ConnectionMeter
+from partitions.clients.kafka import Client, ClientError, TopicPartition, records, topics
+from partitions.clients.tools.admin import clients
+from partitions.protocol.errors import ErrorCode, KafkaError
+from partitions.protocol.records import Record, build_batch
+from partitions.protocol.wire import ApiKey
 
 ODD = "\x1b[2J[bold]\n<b>\u202e"
 

@@ -12,12 +12,12 @@ from cli.exits import ExitCode
 from cli.records.printing import watch
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.progress import ReachabilityReporter
-from partitions.errors import ErrorCode
-from partitions.records.header import MAGIC_AT
-from partitions.tools.reading import records as reading
-from partitions.tools.reading.settings import read_settings
-from partitions.tools.target import Target
-from tests.partitions.client.scripted import LEADER, ScriptedKafka
+from partitions.clients.tools.reading import records as reading
+from partitions.clients.tools.reading.settings import read_settings
+from partitions.clients.tools.target import Target
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records.header import MAGIC_AT
+from tests.partitions.clients.kafka.scripted import LEADER, ScriptedKafka
 
 RESET = "-Xauto.offset.reset=latest"
 
@@ -26,7 +26,7 @@ RESET = "-Xauto.offset.reset=latest"
 def kafka(monkeypatch):
     kafka = ScriptedKafka(10)
     kafka.now_s = time.monotonic
-    monkeypatch.setattr("partitions.tools.admin.connecting.network", lambda target: kafka)
+    monkeypatch.setattr("partitions.clients.tools.admin.connecting.network", lambda target: kafka)
     monkeypatch.setattr(reading, "STEP_S", 0.01)
     return kafka
 

@@ -12,8 +12,8 @@ from confluent_kafka import OFFSET_INVALID, Consumer, KafkaError, KafkaException
 from cli.records import group_consuming
 from cli.records.group_reader import GroupReader
 from cli.shared_options import Address, Target
-from partitions.client.read_ends import ReadEnds
-from partitions.tools.errors import Differs, Failed
+from partitions.clients.kafka.read_ends import ReadEnds
+from partitions.clients.tools.errors import Differs, Failed
 from tests.cli.conftest import Runner
 from tests.cli.mock_cluster import PARTITIONS, MockCluster
 

@@ -17,10 +17,10 @@ from cli.container.discovery import PAUSE_S, Discovery
 from cli.container.kubernetes import node_label
 from cli.container.settings import read_container
 from cli.container.stopping import ALIVE_S, SILENCES_MAX, wait_until_spared
-from partitions.ops.stopping import as_json, ticket_of
-from partitions.replicas.redundancy import RiskCause, StopRisk
-from partitions.tools.errors import Differs, Failed, PreconditionFailed
-from partitions.tools.target import Target
+from partitions.broker.ops.stopping import as_json, ticket_of
+from partitions.broker.replicas.redundancy import RiskCause, StopRisk
+from partitions.clients.tools.errors import Differs, Failed, PreconditionFailed
+from partitions.clients.tools.target import Target
 from raftlog.disk.tickets import ticket_in
 
 YES = as_json(1, True, []).encode()
@@ -165,7 +165,8 @@ def test_a_rack_is_asked_for_only_in_a_pod_with_an_account(tmp_path) -> None:
 def test_the_health_check_imports_neither_trio_nor_the_broker(tmp_path):
     script = (
         "import sys; from cli.main import main; main(['container', 'ready']);"
-        "heavy = {'trio', 'structlog', 'raftlog.core', 'partitions.client', 'metadata.cluster'};"
+        "heavy = {'trio', 'structlog', 'raftlog.core', "
+        "'partitions.clients.kafka', 'metadata.cluster'};"
         "print('imported:', *sorted(heavy & set(sys.modules)))"
     )
     with socket.socket() as refusing:

@@ -11,13 +11,13 @@ import trio
 from cli.copying.objects import BACKUP_INPUTS, BackupLocation, open_objects
 from cli.copying.store import BrokersStore, StoreAccess
 from cli.exits import ExitCode
-from partitions.client import ClientError, FailureStage
-from partitions.copy.cluster.describing import HIDDEN_TOPICS
+from partitions.clients.copy.cluster.describing import HIDDEN_TOPICS
+from partitions.clients.kafka import ClientError, FailureStage
+from partitions.clients.tools.errors import Invalid, PreconditionFailed
 from partitions.object_stores import cloud, cloud_errors
-from partitions.tools.errors import Invalid, PreconditionFailed
-from tests.partitions.copy.kit import SECOND_US, Site
-from tests.partitions.copy.stories import transaction
-from tests.partitions.tools.admin.test_security import server
+from tests.partitions.clients.copy.kit import SECOND_US, Site
+from tests.partitions.clients.copy.stories import transaction
+from tests.partitions.clients.tools.admin.test_security import server
 
 
 def test_a_backup_needs_the_parent_of_its_folder(tmp_path):

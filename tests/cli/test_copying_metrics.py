@@ -9,14 +9,14 @@ import pytest
 import trio
 
 from cli.copying.running import serve_metrics
-from partitions.copy.mirror.following import Mirror
-from partitions.tools.admin import broker_metrics
-from partitions.tools.errors import Invalid
+from partitions.clients.copy.mirror.following import Mirror
+from partitions.clients.tools.admin import broker_metrics
+from partitions.clients.tools.errors import Invalid
 from raftlog import free_ports
 from raftlog.addresses import Address
 from tests.mutants import caught
-from tests.partitions.copy.kit import Site
-from tests.partitions.copy.stories import ACLS_ON
+from tests.partitions.clients.copy.kit import Site
+from tests.partitions.clients.copy.stories import ACLS_ON
 
 TOKEN = "a-token-of-some-length"
 
@@ -59,7 +59,7 @@ def test_a_source_with_acls_has_its_topics_named_on_loopback_and_for_the_token(m
         return trio.run(is_named, copier, monkeypatch, token)
 
     assert names(protected)
-    monkeypatch.setattr("partitions.server.host.admin.is_loopback", lambda host: False)
+    monkeypatch.setattr("partitions.broker.server.host.admin.is_loopback", lambda host: False)
     assert names(unprotected) and names(protected, TOKEN)
     assert not names(protected) and not names(protected, "wrong")
     with caught(serve_metrics, "is_restricted=True", "is_restricted=False"):

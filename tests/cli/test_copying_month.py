@@ -12,15 +12,15 @@ from random import Random
 import pytest
 
 from cli.copying import backups, mirrors, running
-from metadata.settings.consistency import DEAD_LETTERS
-from partitions.client import ClientError, TopicPartition, configs, offsets
-from partitions.client.groups.share_consumer import ACCEPT, REJECT, ShareConsumer
-from partitions.copy.mirror.following import Mirror
-from partitions.records import Record
+from metadata.cluster.settings.consistency import DEAD_LETTERS
+from partitions.clients.copy.mirror.following import Mirror
+from partitions.clients.kafka import ClientError, TopicPartition, configs, offsets
+from partitions.clients.kafka.groups.share_consumer import ACCEPT, REJECT, ShareConsumer
+from partitions.protocol.records import Record
 from partitions.testing.reading import bounds, latest, visible
 from partitions.testing.transactions import SimCommitter
 from tests.cli.conftest import send_commands_to
-from tests.partitions.copy.kit import BY_TIMESTAMPS, COMPACTED, Site, committed, pause
+from tests.partitions.clients.copy.kit import BY_TIMESTAMPS, COMPACTED, Site, committed, pause
 from tests.soak import first
 
 DAY_MS = 5000

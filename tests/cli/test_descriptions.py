@@ -9,12 +9,12 @@ import pytest
 
 from cli.exits import ExitCode
 from cli.shared_options import Address
-from partitions import wire
-from partitions.client import ClientError, FailureStage
-from partitions.client.sockets import run
-from partitions.errors import ErrorCode
-from partitions.tools.admin.log_dirs import row, topic_sizes, without_copies
-from partitions.tools.admin.quorum import describe, summarize
+from partitions.clients.kafka import ClientError, FailureStage
+from partitions.clients.kafka.sockets import run
+from partitions.clients.tools.admin.log_dirs import row, topic_sizes, without_copies
+from partitions.clients.tools.admin.quorum import describe, summarize
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
 from tests.cli.conftest import Runner, answering
 
 Q, D = wire.describe_quorum, wire.describe_log_dirs

@@ -10,16 +10,16 @@ import pytest
 
 from cli.exits import ExitCode, exit_code
 from docs.generators.commands import reference
-from partitions import wire
+from partitions.clients.tools import errors
+from partitions.clients.tools.librdkafka import clients
+from partitions.clients.tools.target import Target
+from partitions.protocol import wire
 from partitions.testing import SimCluster
 from partitions.testing.logs import quiet_logs
 from partitions.testing.network import SimConnection
-from partitions.tools import errors
-from partitions.tools.librdkafka import clients
-from partitions.tools.target import Target
 from tests.cli.commands import OF_CLUSTERS
 from tests.cli.conftest import send_commands_to
-from tests.partitions.storage.kit import batch
+from tests.partitions.broker.storage.kit import batch
 
 ACLS = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 ALL_PERMISSIONS = {**ACLS, "super.users": "User:ANONYMOUS"}
@@ -95,7 +95,7 @@ OPEN = ("topic list", "group list", "txn list", "broker list")
 """Commands that show only what the user may describe."""
 ELSEWHERE = {
     "librdkafka cannot be simulated; see the last tests": ("produce", "consume", "bench"),
-    "it runs on trio, and has the errors of `partitions.copy`": (
+    "it runs on trio, and has the errors of `partitions.clients.copy`": (
         *("backup create", "backup restore", "mirror run", "mirror status", "mirror promote"),
     ),
     "a missing permission is a part of the result": (

@@ -9,15 +9,15 @@ import pytest
 
 from cli.exits import ExitCode
 from cli.input.values import Duration, MomentType
-from partitions import wire
-from partitions.client.groups import resets
-from partitions.client.groups.descriptions import GroupProtocol
-from partitions.client.groups.resets import Goal, Move, move
-from partitions.client.groups.share_consumer import JOINS, LEAVES, heartbeat
-from partitions.errors import ErrorCode
+from partitions.clients.kafka.groups import resets
+from partitions.clients.kafka.groups.descriptions import GroupProtocol
+from partitions.clients.kafka.groups.resets import Goal, Move, move
+from partitions.clients.kafka.groups.share_consumer import JOINS, LEAVES, heartbeat
+from partitions.clients.tools.errors import error_fields
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.wire import ApiKey
 from partitions.testing import SimCluster
-from partitions.tools.errors import error_fields
-from partitions.wire import ApiKey
 from tests.cli.conftest import Runner
 from tests.cli.simulated_groups import T0, T1, Broker
 

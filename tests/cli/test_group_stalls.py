@@ -5,16 +5,16 @@ from __future__ import annotations
 import pytest
 
 from cli.exits import ExitCode
-from partitions import wire
-from partitions.client import topics
-from partitions.client.groups.share_consumer import JOINS, LEAVES, heartbeat
-from partitions.errors import ErrorCode
-from partitions.records import Record, build_batch
+from partitions.clients.kafka import topics
+from partitions.clients.kafka.groups.share_consumer import JOINS, LEAVES, heartbeat
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Record, build_batch
+from partitions.protocol.wire import ApiKey
 from partitions.testing.transactions import SimCommitter, TransactionalProducer
-from partitions.wire import ApiKey
 from tests.cli.simulated_groups import SETTINGS, T0, T1, Broker
 from tests.cli.test_group import described
-from tests.partitions.api.streams_groups.kit import heartbeat_request
+from tests.partitions.broker.api.streams_groups.kit import heartbeat_request
 from tests.partitions.sim.stories import wait
 
 NAME = "import\x1b[2J"

@@ -10,10 +10,10 @@ from types import SimpleNamespace
 import pytest
 
 from metadata.input.partition_names import some_of
-from partitions import wire
-from partitions.client import pending_operations
-from partitions.health_causes import HealthCause, HealthWarning, of_partitions, told
-from partitions.ops.warnings import of_grown_cluster
+from partitions.broker.ops.warnings import of_grown_cluster
+from partitions.clients.kafka import pending_operations
+from partitions.protocol import wire
+from partitions.protocol.health_causes import HealthCause, HealthWarning, of_partitions, told
 from partitions.testing import SimCluster
 from raftlog.boundary import watching
 from tests.cli.conftest import send_commands_to

@@ -7,8 +7,7 @@ import json
 import pytest
 
 from cli.servers.console.views import lags
-from partitions import wire
-from partitions.client import (
+from partitions.clients.kafka import (
     Client,
     CoordinatorDestination,
     RetryPolicy,
@@ -16,8 +15,9 @@ from partitions.client import (
     offsets,
     topics,
 )
-from partitions.client.groups import descriptions
-from partitions.internal_topics import CONSUMER_OFFSETS
+from partitions.clients.kafka.groups import descriptions
+from partitions.protocol import wire
+from partitions.protocol.internal_topics import CONSUMER_OFFSETS
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.test_operations import scraped
 

@@ -13,10 +13,13 @@ import pytest
 from cli.exits import ExitCode
 from cli.offline.dump.readonly import ReadOnlyFileSystem
 from metadata.cluster.codec import encode_entry
+from metadata.cluster.quorum.groups import METADATA_DIRECTORY
 from metadata.cluster.records import FeatureLevelSet
-from metadata.quorum.groups import METADATA_DIRECTORY
-from partitions.internal_topics import TRANSACTION_STATE
-from partitions.records import (
+from partitions.broker.replicas.creation import Creation
+from partitions.broker.storage import FileCache
+from partitions.protocol.internal_topics import TRANSACTION_STATE
+from partitions.protocol.log_config import LogConfig
+from partitions.protocol.records import (
     Codec,
     ControlType,
     EndTxnMarker,
@@ -25,8 +28,6 @@ from partitions.records import (
     build_end_txn_marker,
     stamp,
 )
-from partitions.replicas.creation import Creation
-from partitions.storage import FileCache, LogConfig
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import LOCK_NAME, DirectoryLock, Properties, write_properties
 from raftlog.engine.opening import open_log
@@ -34,8 +35,8 @@ from raftlog.types import METADATA_GROUP, Configuration, Entry, EntryKind, Repli
 from raftlog.wal.wal import Wal
 from tests.cli.conftest import Runner
 from tests.cli.test_recover import files
-from tests.partitions.api.transactionkit import NAME, OPEN, PRODUCER, transaction_record
-from tests.partitions.recover import kit
+from tests.partitions.broker.api.transactionkit import NAME, OPEN, PRODUCER, transaction_record
+from tests.partitions.broker.recover import kit
 
 ME = ReplicaId(1, bytes(range(16)))
 CREATION = Creation(b"t" * 16, "words", 0, (ME,))

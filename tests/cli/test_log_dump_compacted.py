@@ -4,17 +4,18 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from partitions.records import Record, build_batch
-from partitions.storage import LogConfig, PartitionLog
-from partitions.storage.compaction.compact import compact
-from partitions.storage.compaction.index import index_name
-from partitions.storage.compaction.job import CompactionJob
-from partitions.storage.compaction.names import compacted_name
+from partitions.broker.storage import PartitionLog
+from partitions.broker.storage.compaction.compact import compact
+from partitions.broker.storage.compaction.index import index_name
+from partitions.broker.storage.compaction.job import CompactionJob
+from partitions.broker.storage.compaction.names import compacted_name
+from partitions.protocol.log_config import LogConfig
+from partitions.protocol.records import Record, build_batch
 from raftlog.disk.fs import OsFileSystem
 from raftlog.types import Entry, EntryKind
 from tests.cli.conftest import Runner
 from tests.cli.test_log_dump import damaged, dump, flip
-from tests.partitions.storage.kit import CREATION
+from tests.partitions.broker.storage.kit import CREATION
 
 PARTITION = "1-words-0"
 ALL = 1 << 62

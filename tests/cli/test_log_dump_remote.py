@@ -6,11 +6,11 @@ import json
 
 from cli.offline.dump.directory import _manifest
 from cli.offline.dump.segments import zero_body
-from partitions.storage.remote.tier import DropRemote, LocalTrim, Uploaded
-from partitions.storage.states.controls import encode_tiering
+from partitions.broker.storage.remote.tier import DropRemote, LocalTrim, Uploaded
+from partitions.broker.storage.states.controls import encode_tiering
 from raftlog.types import EntryKind
-from tests.partitions.storage.kit import PATH
-from tests.partitions.storage.remote.tiered import LARGE, Tiered, rows
+from tests.partitions.broker.storage.kit import PATH
+from tests.partitions.broker.storage.remote.tiered import LARGE, Tiered, rows
 
 
 def test_entries():

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from partitions.loggers import NAMES, REQUESTS, Loggers
+from partitions.broker.loggers import NAMES, REQUESTS, Loggers
 
 
 @pytest.fixture

@@ -120,7 +120,8 @@ def test_the_overview_imports_neither_client_nor_trio() -> None:
     script = (
         "import sys; from cli.main import main; main(['--help']);"
         "heavy = {'confluent_kafka', 'trio', 'rich'} & set(sys.modules);"
-        "light = {'partitions.tools', 'partitions.tools.errors', 'partitions.tools.notices'};"
+        "light = {'partitions.clients', 'partitions.clients.tools', "
+        "'partitions.clients.tools.errors', 'partitions.clients.tools.notices'};"
         "heavy |= {name for name in sys.modules if name.startswith('partitions.')} - light;"
         "sys.exit(' '.join(sorted(heavy)) or 0)"
     )
@@ -134,8 +135,9 @@ def test_the_overview_imports_neither_client_nor_trio() -> None:
 @pytest.mark.parametrize("subject", ["configs", "groups", "health", "topics"])
 def test_admin_commands_start_without_the_brokers_tables_and_codecs(subject: str) -> None:
     script = (
-        f"import sys, partitions.tools.admin.{subject};"
-        "heavy = {'metadata.cluster.image', 'metadata.settings', 'partitions.records'};"
+        f"import sys, partitions.clients.tools.admin.{subject};"
+        "heavy = {'metadata.cluster.image', 'metadata.cluster.settings', "
+        "'partitions.protocol.records'};"
         "heavy |= {'metadata.cluster.records'};"
         "print(*sorted(heavy & set(sys.modules)))"
     )
@@ -145,7 +147,8 @@ def test_admin_commands_start_without_the_brokers_tables_and_codecs(subject: str
 def test_produce_starts_without_the_brokers_settings_and_codecs() -> None:
     script = (
         "import sys, cli.commands.produce;"
-        "print(*sorted({'metadata.settings.table', 'partitions.records'} & set(sys.modules)))"
+        "heavy = {'metadata.cluster.settings.table', 'partitions.protocol.records'};"
+        "print(*sorted(heavy & set(sys.modules)))"
     )
     assert subprocess.check_output([sys.executable, "-c", script], text=True).split() == []
 
@@ -169,8 +172,8 @@ def test_a_history_is_analyzed_without_the_faults_and_the_systems(tmp_path) -> N
 
 def test_a_broker_starts_without_the_store_and_the_forced_recoveries() -> None:
     script = (
-        "import sys, partitions.server.host.process;"
-        "heavy = {'metadata.store.state.machine', 'partitions.recover.forcing'};"
+        "import sys, partitions.broker.server.host.process;"
+        "heavy = {'metadata.store.state.machine', 'partitions.broker.recover.forcing'};"
         "print(*sorted(heavy & set(sys.modules)))"
     )
     assert subprocess.check_output([sys.executable, "-c", script], text=True).split() == []

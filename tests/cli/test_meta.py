@@ -17,7 +17,7 @@ import pytest
 import metadata.blocking
 from cli.exits import ExitCode
 from tests.cli.conftest import Result, Runner
-from tests.metadata.host.test_store import free_ports
+from tests.metadata.store.host.test_store import free_ports
 
 QUORATE = [sys.executable, "-m", "cli.main", "meta"]
 

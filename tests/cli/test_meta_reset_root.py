@@ -9,10 +9,10 @@ from cli.exits import ExitCode
 from metadata.store.auth import changes, passwords
 from metadata.store.auth.changes import ChangeAuth
 from metadata.store.operations import Put
-from partitions.broker.store_root import FILE_NAME
+from partitions.broker.assembly.store_root import FILE_NAME
 from partitions.testing import SimCluster
 from raftlog.disk.fs import replace_file
-from tests.partitions.recover.kit import write_to
+from tests.partitions.broker.recover.kit import write_to
 from tests.partitions.sim.test_store import SETTINGS, member, value, write
 
 RESET = ("meta", "user", "reset-root", "--data-dir")

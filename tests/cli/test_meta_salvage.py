@@ -15,8 +15,8 @@ import pytest
 import trio
 
 from cli.exits import ExitCode
-from metadata.host.opening import open_store
-from metadata.host.salvage import advice_on_interrupted_write
+from metadata.store.host.opening import open_store
+from metadata.store.host.salvage import advice_on_interrupted_write
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import LOCK_NAME, read_properties
 from raftlog.errors import CorruptLog

@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from metadata.settings import broker_definition
-from partitions import wire
-from partitions.client import ANY, ClientError, topics
-from partitions.copy.cluster import describing, settings
-from partitions.copy.cluster.target import ClusterTarget
-from partitions.errors import ErrorCode
-from partitions.registry import topic as registry_topic
+from metadata.cluster.settings import broker_definition
+from partitions.clients.copy.cluster import describing, settings
+from partitions.clients.copy.cluster.target import ClusterTarget
+from partitions.clients.kafka import ANY, ClientError, topics
+from partitions.clients.registry import topic as registry_topic
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
 from tests.cli.acls.kit import SimSite
 
 BELOW = "is below the cluster's min.replication.factor=3"

@@ -11,7 +11,7 @@ from cli.main import cli
 from metadata.cluster.decisions import stops
 from tests.cli.test_health_verdicts import slow_down_copies
 from tests.cli.test_pending_operations import level, scene
-from tests.partitions.storage.kit import batch
+from tests.partitions.broker.storage.kit import batch
 
 __all__ = ["level", "scene"]
 

@@ -11,16 +11,16 @@ import pytest
 from metadata.cluster.decisions.topics import is_draining
 from metadata.cluster.feature_levels import LEVEL_FEATURE, PENDING_OPERATIONS
 from metadata.cluster.image import decode_snapshot, encode_snapshot
+from metadata.cluster.quorum import controller
+from metadata.cluster.quorum.pending_operations import PendingOperations
 from metadata.cluster.reconciling import moves
-from metadata.quorum import controller
-from metadata.quorum.pending_operations import PendingOperations
-from partitions.client import Client, ClientError, pending_operations
-from partitions.errors import ErrorCode
+from partitions.clients.kafka import Client, ClientError, pending_operations
+from partitions.protocol.errors import ErrorCode
 from partitions.testing import SimCluster
 from partitions.testing.copies import settle
 from tests.cli.conftest import send_commands_to
+from tests.partitions.broker.storage.kit import batch
 from tests.partitions.kit import batch_of
-from tests.partitions.storage.kit import batch
 
 US = 1_000_000
 AUTOMATIC = {

@@ -10,7 +10,7 @@ from cli.records.parsing import TextOptions, text_records
 from partitions.testing import SimCluster
 from partitions.testing.network import SimConnection
 from tests.cli.conftest import send_commands_to
-from tests.partitions.storage.kit import batch
+from tests.partitions.broker.storage.kit import batch
 
 SETTINGS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",

@@ -16,10 +16,10 @@ from cli.commands.queue.commands import CommandRunner, environment
 from cli.commands.queue.starting import CannotStart
 from cli.commands.queue.worker import QueueWorker
 from cli.exits import ExitCode
-from partitions.client import ClientError, FailureStage, TopicPartition
-from partitions.client.groups import resets
-from partitions.client.groups.descriptions import GroupProtocol
-from partitions.client.groups.share_consumer import (
+from partitions.clients.kafka import ClientError, FailureStage, TopicPartition
+from partitions.clients.kafka.groups import resets
+from partitions.clients.kafka.groups.descriptions import GroupProtocol
+from partitions.clients.kafka.groups.share_consumer import (
     ACCEPT,
     REJECT,
     RELEASE,
@@ -28,9 +28,9 @@ from partitions.client.groups.share_consumer import (
     AcquiredRecord,
     PartitionId,
 )
-from partitions.records.record import Record
-from partitions.tools.admin import share_counts
-from partitions.wire import ApiKey
+from partitions.clients.tools.admin import share_counts
+from partitions.protocol.records.record import Record
+from partitions.protocol.wire import ApiKey
 from tests.cli.conftest import Runner
 from tests.cli.simulated_groups import Broker
 

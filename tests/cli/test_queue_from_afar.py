@@ -8,8 +8,8 @@ from types import SimpleNamespace
 from cli.commands.queue.locks import MessageLocks
 from cli.commands.queue.worker import QueueWorker
 from cli.supervision.user_command import TERMINATE_AT
-from partitions.client import ClientError, TopicPartition, configs, records, topics
-from partitions.client.groups.share_consumer import (
+from partitions.clients.kafka import ClientError, TopicPartition, configs, records, topics
+from partitions.clients.kafka.groups.share_consumer import (
     ACCEPT,
     RELEASE,
     RENEW,
@@ -17,8 +17,8 @@ from partitions.client.groups.share_consumer import (
     DueAcknowledgement,
     ShareConsumer,
 )
-from partitions.errors import ErrorCode
-from partitions.records import Record, build_batch
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
 from partitions.testing.command import SimCommand
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from cli.exits import ExitCode, exit_code
-from partitions.tools.errors import Failed
-from partitions.tools.security.quotas import parse, shown
+from partitions.clients.tools.errors import Failed
+from partitions.clients.tools.security.quotas import parse, shown
 from tests.cli.conftest import Runner
 
 

@@ -15,8 +15,8 @@ from cryptography.x509 import ExtendedKeyUsageOID
 
 from cli.container.settings import read_container
 from cli.exits import ExitCode
-from metadata.settings import load_settings
-from partitions.tools.provisioning import lint
+from metadata.cluster.settings import load_settings
+from partitions.clients.tools.provisioning import lint
 from raftlog.system import kernel
 from tests.containers.engine import PACKAGING
 from tests.node_certificates import issue

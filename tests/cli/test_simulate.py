@@ -11,8 +11,8 @@ from typing import NoReturn
 import pytest
 
 from jepsen.checkers.coverage import Coverage
-from partitions.storage import OutOfOrderSequence
-from partitions.storage.states.producers import ProducerTable
+from partitions.broker.storage import OutOfOrderSequence
+from partitions.broker.storage.states.producers import ProducerTable
 from tests.cli.conftest import Runner
 
 

@@ -9,7 +9,7 @@ import pyarrow
 import pytest
 
 from cli.sql import results
-from tests.partitions.tools.tables.conftest import registry, topics
+from tests.partitions.clients.tools.tables.conftest import registry, topics
 
 __all__ = ["registry", "topics"]
 

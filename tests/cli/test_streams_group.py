@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from partitions.client import TopicPartition, topics
+from partitions.clients.kafka import TopicPartition, topics
 from tests.cli.conftest import Runner
 from tests.cli.simulated_groups import T0, T1, Broker
-from tests.partitions.api.streams_groups.kit import heartbeat_request, topology
+from tests.partitions.broker.api.streams_groups.kit import heartbeat_request, topology
 
 TASKS = ("active_tasks", "standby_tasks", "warmup_tasks")
 WORDS, COUNTS = "app-words-repartition", "app-counts-changelog"

@@ -8,10 +8,10 @@ import json
 import pytest
 
 from cli.exits import ExitCode
-from partitions.internal_topics import TRANSACTION_STATE
-from partitions.records import parse_header
-from partitions.replicas.interface import AppendOutcome
-from partitions.replicas.replica import PartitionReplica
+from partitions.broker.replicas.interface import AppendOutcome
+from partitions.broker.replicas.replica import PartitionReplica
+from partitions.protocol.internal_topics import TRANSACTION_STATE
+from partitions.protocol.records import parse_header
 from partitions.testing import SimCluster
 from partitions.testing.tasks import Promise
 from tests.cli.conftest import Runner, send_commands_to

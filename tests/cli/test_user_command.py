@@ -19,13 +19,13 @@ from cli.commands.queue.locks import MessageLocks
 from cli.commands.queue.worker import QueueWorker
 from cli.supervision.user_command import UserCommand
 from metadata import blocking
-from partitions.client import ClientError
-from partitions.client.groups.share_consumer import RENEW
-from partitions.errors import ErrorCode
+from partitions.clients.kafka import ClientError
+from partitions.clients.kafka.groups.share_consumer import RENEW
+from partitions.protocol.errors import ErrorCode
 from raftlog import launcher
 from tests.cli.test_queue import FakeMember
 from tests.live.waiting import wait_for
-from tests.metadata.host.conftest import member  # noqa: F401
+from tests.metadata.store.host.conftest import member  # noqa: F401
 
 PATIENCE_S = 60
 CHILD = "sh -c 'echo began; exec sleep 100'"

@@ -11,10 +11,10 @@ from cli.container.decisions import Seat, StartLater, StartRefusal
 from cli.container.settings import INTERNAL_FACTORS, read_container
 from cli.container.waiting import WaitingContainer
 from cli.main import main
-from metadata.settings import load_settings
-from metadata.settings.authentication import plain_passwords
-from partitions.ops.membership import BrokerMembership, of_broker
-from partitions.tools.errors import Failed
+from metadata.cluster.settings import load_settings
+from metadata.cluster.settings.authentication import plain_passwords
+from partitions.broker.ops.membership import BrokerMembership, of_broker
+from partitions.clients.tools.errors import Failed
 from raftlog.errors import Misconfigured
 
 WAITING = [BrokerMembership(node, f"{node:032x}") for node in (1, 2, 3)]

@@ -16,7 +16,7 @@ from cli.container.settings import INTERNAL_FACTORS, read_container
 from cli.container.uninstall import _HEADLESS
 from cli.monitoring.alerts import as_yaml, rule_file
 from jepsen.systems.kafka_jars import MissingTool
-from partitions.tools.provisioning import lint
+from partitions.clients.tools.provisioning import lint
 from tests.containers.engine import PACKAGING, PATIENCE_S
 from tests.containers.release import CHART
 from tests.interop import conda

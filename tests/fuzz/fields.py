@@ -11,7 +11,7 @@ from typing import Any
 
 import cbor2
 
-from metadata.etcd.gateway.json_messages import write
+from metadata.store.etcd.gateway.json_messages import write
 from metadata.store.state.members import etcd_cluster_id, etcd_member_id
 from tests.fuzz import gateway, grpc, joined, peers
 from tests.fuzz.requests import methods, sessions

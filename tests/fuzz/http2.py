@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from hpack import Encoder
 
-from metadata.etcd.grpc import frames
-from metadata.etcd.grpc.frames import frame
+from metadata.store.etcd.grpc import frames
+from metadata.store.etcd.grpc.frames import frame
 from tests.fuzz import divided, joined
 from tests.fuzz.requests import sessions
 from tests.fuzz.store import AUTH, BYTEWISE, LATE_READER, TOKENS, converse
-from tests.metadata.etcd.grpc.client import FIELDS, START, GrpcClient, data, packed
+from tests.metadata.store.etcd.grpc.client import FIELDS, START, GrpcClient, data, packed
 
 FRAMED, NO_STORE = 8, 16
 """Without a store, inputs run many times as fast."""

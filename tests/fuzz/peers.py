@@ -13,14 +13,14 @@ from typing import Any
 import cbor2
 
 from metadata import rpc
-from metadata.etcd import alarms, client_urls
-from metadata.host import client_connections
-from metadata.host.etcd import api_of
 from metadata.store import lessor, reads, upgrades, writes
 from metadata.store import operations as op
 from metadata.store.auth import changes
 from metadata.store.auth.guests import Guest
 from metadata.store.bootstrap import INTRODUCE, INTRODUCTION, IS_NEEDED, New
+from metadata.store.etcd import alarms, client_urls
+from metadata.store.host import client_connections
+from metadata.store.host.etcd import api_of
 from metadata.store.service import StoreService
 from metadata.store.state.machine import encode_write, with_actor
 from raftlog import messages

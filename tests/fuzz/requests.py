@@ -5,8 +5,8 @@ from __future__ import annotations
 from functools import cache
 from typing import Any
 
-from metadata.etcd.call import Method
-from metadata.host.etcd import api_of
+from metadata.store.etcd.call import Method
+from metadata.store.host.etcd import api_of
 from tests.fuzz.store import LEASE, PASSWORD, running
 
 _ALL = {"key": b"a", "range_end": b"\0"}

@@ -7,13 +7,13 @@ from struct import Struct
 
 from crc32c import crc32c
 
-from metadata.etcd import snapshots as etcd
-from metadata.etcd.bbolt import pages
-from metadata.etcd.bbolt.reader import DatabaseReader
-from metadata.etcd.bbolt.writer import database
-from metadata.etcd.users import AUTH as AUTH_BUCKET
-from metadata.etcd.users import ROLES, USERS
 from metadata.store import snapshots
+from metadata.store.etcd import snapshots as etcd
+from metadata.store.etcd.bbolt import pages
+from metadata.store.etcd.bbolt.reader import DatabaseReader
+from metadata.store.etcd.bbolt.writer import database
+from metadata.store.etcd.users import AUTH as AUTH_BUCKET
+from metadata.store.etcd.users import ROLES, USERS
 from metadata.store.operations import Compare, Delete, OpenSession, Put, Revoke, Txn
 from metadata.store.stale_snapshots import STALE
 from metadata.store.state.machine import StoreMachine, encode_entry, encode_write

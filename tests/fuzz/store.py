@@ -8,12 +8,12 @@ from functools import cache
 from hashlib import sha256
 from unittest.mock import Mock, patch
 
-from metadata.etcd.gateway.connection import GatewayConnection
-from metadata.etcd.grpc.connection import GrpcConnection
-from metadata.host.etcd import api_of
-from metadata.host.peers import StorePeers
 from metadata.store.auth import changes, passwords
 from metadata.store.auth.changes import AddToken, ChangeAuth
+from metadata.store.etcd.gateway.connection import GatewayConnection
+from metadata.store.etcd.grpc.connection import GrpcConnection
+from metadata.store.host.etcd import api_of
+from metadata.store.host.peers import StorePeers
 from metadata.store.member import StoreMember
 from metadata.store.metrics import collector
 from metadata.store.operations import Delete, Grant, Put

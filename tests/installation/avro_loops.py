@@ -9,8 +9,8 @@ import json
 from random import Random
 
 from cli.terminal import exact_json
-from partitions.registry.formats import InvalidData
-from tests.partitions.registry.formats.kit import parsed, record
+from partitions.clients.registry.formats import InvalidData
+from tests.partitions.clients.registry.formats.kit import parsed, record
 
 TYPES = [
     *("null", "boolean", "int", "long", "float", "double", "bytes", "string"),

@@ -68,9 +68,9 @@ reactor.call_at(10, lambda: print(reactor.now_us()))
 reactor.run_until(100)
 """
 BOUNDARY = """
-from partitions.api.framework.context import RequestContext, guarded
-from partitions.replicas.watchers import ReplicaWatchers
-from partitions.security import ANONYMOUS
+from partitions.broker.api.framework.context import RequestContext, guarded
+from partitions.broker.replicas.watchers import ReplicaWatchers
+from partitions.broker.security import ANONYMOUS
 from partitions.testing import SimCluster
 from partitions.testing.logs import quiet_logs
 with quiet_logs():
@@ -167,9 +167,9 @@ def test_commands_with_loops_over_records_run_compiled(words, is_compiled):
 
 
 def test_a_compactions_process_runs_compiled(tmp_path):
-    program = "import sys; from partitions.storage.compaction import process\n"
+    program = "import sys; from partitions.broker.storage.compaction import process\n"
     program += "import os; os._exit = lambda code: print(sys.modules[COLUMNS].__file__)\n"
-    program += f"COLUMNS = 'partitions.records.columns'; process.main([{str(tmp_path)!r}])"
+    program += f"COLUMNS = 'partitions.protocol.records.columns'; process.main([{str(tmp_path)!r}])"
     assert python("1", "-c", program).strip().endswith(".so")
 
 

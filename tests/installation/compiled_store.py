@@ -9,7 +9,7 @@ import grpc
 import pytest
 
 import metadata.blocking
-from metadata.etcd import messages
+from metadata.store.etcd import messages
 from raftlog.launcher import compiled
 from tests.cli.test_meta import free_address, served
 from tests.installation.compiled_build import SEEDS, python, same_in_both

@@ -31,7 +31,7 @@ LONG_STEP_S = 1800
 EXTRAS = ("console", "etcd", "oidc", "registry", "tables")
 FRAMEWORKS = {"quixstreams": "quixstreams", "faststream": "faststream[cli,confluent,kafka]"}
 LOWEST_TESTS = (
-    *("tests/partitions/tools/tables", "tests/partitions/registry/formats"),
+    *("tests/partitions/clients/tools/tables", "tests/partitions/clients/registry/formats"),
     *("tests/cli/servers/registry", "tests/cli/servers/console/test_sign_on.py"),
     *("-m", "not live and not soak", "-k", "not pandas"),  # pandas and polars are no dependencies.
 )

@@ -8,19 +8,24 @@ from __future__ import annotations
 import zlib
 from random import Random
 
-from partitions import wire
-from partitions.client import CoordinatorDestination, offsets
-from partitions.coordinators.groups import records
-from partitions.coordinators.groups.assigned.records import ConsumerKey, KeyKind
-from partitions.coordinators.groups.classic.messages import GroupSnapshot, MemberSnapshot
-from partitions.coordinators.groups.epoch_times import EpochTimes
-from partitions.coordinators.groups.offsets import CommittedGroups, expired
-from partitions.coordinators.groups.records import CommittedOffset, GroupKey, GroupValue, OffsetKey
-from partitions.coordinators.runtime.loading import Loader
-from partitions.coordinators.runtime.open_changes import OpenChanges
-from partitions.coordinators.runtime.state import BadRecord
-from partitions.internal_topics import CONSUMER_OFFSETS
-from partitions.records import (
+from partitions.broker.coordinators.groups import records
+from partitions.broker.coordinators.groups.assigned.records import ConsumerKey, KeyKind
+from partitions.broker.coordinators.groups.classic.messages import GroupSnapshot, MemberSnapshot
+from partitions.broker.coordinators.groups.epoch_times import EpochTimes
+from partitions.broker.coordinators.groups.offsets import CommittedGroups, expired
+from partitions.broker.coordinators.groups.records import (
+    CommittedOffset,
+    GroupKey,
+    GroupValue,
+    OffsetKey,
+)
+from partitions.broker.coordinators.runtime.loading import Loader
+from partitions.broker.coordinators.runtime.open_changes import OpenChanges
+from partitions.broker.coordinators.runtime.state import BadRecord
+from partitions.clients.kafka import CoordinatorDestination, offsets
+from partitions.protocol import wire
+from partitions.protocol.internal_topics import CONSUMER_OFFSETS
+from partitions.protocol.records import (
     Codec,
     ControlType,
     EndTxnMarker,
@@ -31,7 +36,7 @@ from partitions.records import (
     stamp,
 )
 from partitions.testing import SimCluster
-from tests.partitions.api.fakes import FakeReplica, ManualReactor
+from tests.partitions.broker.api.fakes import FakeReplica, ManualReactor
 
 NUMBERS = (-(2**63), -1, 0, 5, 2**62 - 1, 2**62, 2**63 - 1)
 """Compiled code keeps integers from 2**62 on in another form."""

@@ -9,12 +9,13 @@ from __future__ import annotations
 import hashlib
 from random import Random
 
-from metadata.settings import BrokerLayers, topic_config
-from partitions.api.data.record_checks import RecordChecks
-from partitions.coordinators.runtime.state import BadRecord
-from partitions.delays.batches import check_times
-from partitions.errors import KafkaError
-from partitions.records import (
+from metadata.cluster.settings import BrokerLayers, topic_config
+from partitions.broker.api.data.record_checks import RecordChecks
+from partitions.broker.coordinators.runtime.state import BadRecord
+from partitions.broker.delays.batches import check_times
+from partitions.broker.storage.compaction.compact import compact
+from partitions.protocol.errors import KafkaError
+from partitions.protocol.records import (
     Codec,
     Record,
     build_batch,
@@ -24,14 +25,13 @@ from partitions.records import (
     parse_header,
     read_columns,
 )
-from partitions.records.batch import find_record
-from partitions.records.record import write_varint
-from partitions.records.scan import latest_timestamp, scan_records
-from partitions.records.unpacking import unpacked
-from partitions.storage.compaction.compact import compact
+from partitions.protocol.records.batch import find_record
+from partitions.protocol.records.record import write_varint
+from partitions.protocol.records.scan import latest_timestamp, scan_records
+from partitions.protocol.records.unpacking import unpacked
 from partitions.testing.logs import quiet_logs
 from tests.installation.offset_loops import show_commits, show_offsets
-from tests.partitions.storage.compaction.world import DIRECTORY, World
+from tests.partitions.broker.storage.compaction.world import DIRECTORY, World
 
 NOW_MS = 1_700_000_000_000
 EXTREMES = (-(2**69), -(2**63), -2, -1, 0, 64, 2**31, 2**62 - 1, 2**62, 2**63 - 1, 2**63, 2**69 - 1)

@@ -23,7 +23,7 @@ from jepsen.systems import kafka_jars as jars
 from jepsen.systems.brokers import BrokerSystem
 from jepsen.systems.kafka import KafkaSystem
 from jepsen.systems.quorate import Quorate
-from metadata.settings.loading import environment_name
+from metadata.cluster.settings.loading import environment_name
 from tests.interop import (
     administration,
     broker_batches,

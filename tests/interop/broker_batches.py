@@ -15,10 +15,17 @@ from confluent_kafka.admin import ResourceType
 
 from jepsen.systems import kafka_jars as jars
 from jepsen.systems.quorate import Quorate
-from partitions.client import Client as OwnClient
-from partitions.client import TopicPartition, imports, sockets
-from partitions.records import HEADER_BYTES, Codec, Record, build_batch, decompress, parse_header
-from partitions.tools.addresses import parse_addresses
+from partitions.clients.kafka import Client as OwnClient
+from partitions.clients.kafka import TopicPartition, imports, sockets
+from partitions.clients.tools.addresses import parse_addresses
+from partitions.protocol.records import (
+    HEADER_BYTES,
+    Codec,
+    Record,
+    build_batch,
+    decompress,
+    parse_header,
+)
 from tests.interop.old_clients import checks
 from tests.interop.old_clients.checks import LARGE_BYTES, latest
 from tests.interop.old_clients.clients import CODECS, Client

@@ -6,10 +6,10 @@ from contextlib import closing
 
 from confluent_kafka import Consumer, Producer
 
-from partitions import wire
-from partitions.client import Address, Client, CoordinatorDestination, sockets, topics
-from partitions.client.groups.share_consumer import JOINS, heartbeat
-from tests.partitions.api.streams_groups.kit import heartbeat_request
+from partitions.clients.kafka import Address, Client, CoordinatorDestination, sockets, topics
+from partitions.clients.kafka.groups.share_consumer import JOINS, heartbeat
+from partitions.protocol import wire
+from tests.partitions.broker.api.streams_groups.kit import heartbeat_request
 
 PATIENCE_S = 30.0
 

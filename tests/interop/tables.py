@@ -11,7 +11,7 @@ import pytest
 
 from jepsen.systems.kafka import KafkaSystem
 from tests.interop.results import FAILED, PASSED, Result
-from tests.partitions.tools.tables.reading import CHECKS, Topic
+from tests.partitions.clients.tools.tables.reading import CHECKS, Topic
 
 NAME = "tables: read_table reads Apache Kafka"
 

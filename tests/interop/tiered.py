@@ -21,7 +21,7 @@ from confluent_kafka import Producer
 
 from jepsen.systems import kafka_jars as jars
 from jepsen.systems.kafka import KafkaSystem
-from metadata.settings.loading import environment_name
+from metadata.cluster.settings.loading import environment_name
 from raftlog import free_ports, launcher
 from tests.interop import azurite, conda
 from tests.interop.results import FAILED, PASSED, Result, contained

@@ -153,8 +153,10 @@ def install() -> Rules:
     check = rules.audit
     sys.addaudithook(lambda event, arguments: event in WATCHED and check(event, arguments))
     changes = {
+        "partitions.clients.tools.destination": rules.move_defaults,
+        # Its names in earlier releases.
         "partitions.tools.destination": rules.move_defaults,
-        "cli.input.destination": rules.move_defaults,  # its name in earlier releases
+        "cli.input.destination": rules.move_defaults,
         "confluent_kafka.cimpl": rules.watch_librdkafka,
     }
     early = sorted(changes.keys() & sys.modules.keys())

@@ -55,7 +55,7 @@ def test_a_link_that_a_test_has_made_is_its_own(monkeypatch):
 
 CHILD = """
 import sys
-from partitions.tools import destination
+from partitions.clients.tools import destination
 print(destination.KAFKA_PORT, destination.META_PORT, flush=True)
 sys.audit("socket.getaddrinfo", "kafka1", 1, 0, 0, 0)
 """

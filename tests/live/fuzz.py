@@ -19,14 +19,14 @@ from typing import Any
 import click
 
 from cli.shared_options import Address
-from partitions import wire
-from partitions.errors import KafkaError
-from partitions.wire import ApiKey
+from partitions.protocol import wire
+from partitions.protocol.errors import KafkaError
+from partitions.protocol.wire import ApiKey
 from tests.live.clients import Record
 from tests.live.clients.confluent_client import ConfluentClient
 from tests.live.cluster import Broker, Cluster, exists, running
 from tests.live.raw import connected, wait_for_leaders
-from tests.partitions.server.hostile import Hostile
+from tests.partitions.broker.server.hostile import Hostile
 
 MIB = 1024 * 1024
 METADATA_VERSION = 12

@@ -23,8 +23,8 @@ from typing import Any
 import pytest
 
 from cli.shared_options import Address
-from partitions import wire
-from partitions.wire import ApiKey
+from partitions.protocol import wire
+from partitions.protocol.wire import ApiKey
 from tests.live.cluster import ROOT, Cluster
 from tests.live.consumer_group import PARTITIONS, SESSION_MS, Group
 from tests.live.group_member import Options, command, missing

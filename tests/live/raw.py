@@ -8,8 +8,8 @@ from contextlib import contextmanager
 from typing import Any
 
 from cli.shared_options import Address
-from partitions import wire
-from partitions.wire import ApiKey
+from partitions.protocol import wire
+from partitions.protocol.wire import ApiKey
 from tests.live.cluster import Cluster
 from tests.live.waiting import wait_for
 

@@ -13,15 +13,15 @@ from typing import NamedTuple
 import pytest
 
 from cli.shared_options import Address
-from partitions.ops.exported_metrics import METRICS
-from partitions.ops.group_metrics import SHARE_GROUPS
-from partitions.ops.tiering import TIERS
+from partitions.broker.ops.exported_metrics import METRICS
+from partitions.broker.ops.group_metrics import SHARE_GROUPS
+from partitions.broker.ops.tiering import TIERS
 from raftlog.metrics.exposition import OPENMETRICS, TEXT
 from tests.live.cluster import Cluster
 from tests.live.conftest import Command
 from tests.live.raw import wait_for_leaders
 from tests.live.waiting import wait_for
-from tests.partitions.ops.strict import Family, parse
+from tests.partitions.broker.ops.strict import Family, parse
 
 pytestmark = pytest.mark.live
 
@@ -115,7 +115,7 @@ OTHER_GROUPS = {
     "kafka_server_group_coordinator_metrics_streams_group_count",
     *[metric.name for metric in SHARE_GROUPS.metrics],
 }
-"""Rows of groups that are not classic: `tests/partitions/ops/test_share_groups.py` has some."""
+"""Rows of other groups than classic: `tests/partitions/broker/ops/test_share_groups.py`."""
 
 
 def test_every_documented_metric_is_there_while_clients_work(

@@ -13,7 +13,7 @@ import pytest
 from raftlog import free_ports, launcher
 from tests.live.conftest import command
 from tests.live.waiting import wait_for
-from tests.partitions.tools.registry_client.kit import ORDER, PLACE
+from tests.partitions.clients.tools.registry_client.kit import ORDER, PLACE
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 

@@ -23,8 +23,8 @@ from kafka import KafkaAdminClient
 from kafka.net.sasl.oauth import AbstractTokenProvider as BlockingTokens
 
 from metadata.cluster.scram_credentials import ITERATIONS_USUAL
-from metadata.settings.authentication import PLAIN_MODULE
-from partitions import wire
+from metadata.cluster.settings.authentication import PLAIN_MODULE
+from partitions.protocol import wire
 from tests.cli.input.test_tokens import BEARER, SECRET, provider  # noqa: F401
 from tests.live.conftest import Result, command
 from tests.live.sasl_broker import SaslBroker, sasl_broker

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from partitions import wire
-from partitions.wire import ApiKey
+from partitions.protocol import wire
+from partitions.protocol.wire import ApiKey
 from tests.live.clients import Record
 from tests.live.clients.confluent_client import ConfluentClient
 from tests.live.cluster import Broker, Cluster, ask

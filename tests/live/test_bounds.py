@@ -9,8 +9,8 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from metadata.settings.definition import Scope
-from metadata.settings.table import CONFIGS
+from metadata.cluster.settings.definition import Scope
+from metadata.cluster.settings.table import CONFIGS
 from tests.live.sasl_broker import sasl_broker
 from tests.live.waiting import wait_for
 from tests.partitions.sim.bounds.cases import NUMBERS, consistent, extremes

@@ -9,7 +9,7 @@ from itertools import count
 
 import pytest
 
-from partitions.errors import ErrorCode, KafkaError
+from partitions.protocol.errors import ErrorCode, KafkaError
 from tests.live.clients import Client, Record
 from tests.live.clients.aiokafka_client import AiokafkaClient
 from tests.live.clients.confluent_client import ConfluentClient

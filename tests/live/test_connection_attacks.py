@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from cli.shared_options import Target
-from partitions import wire
-from partitions.tools.admin.configs import BROKER, ConfigOwner, SettingChange, alter
-from partitions.tools.admin.connecting import run
-from partitions.wire import ApiKey
+from partitions.clients.tools.admin.configs import BROKER, ConfigOwner, SettingChange, alter
+from partitions.clients.tools.admin.connecting import run
+from partitions.protocol import wire
+from partitions.protocol.wire import ApiKey
 from tests.live.clients import Record
 from tests.live.clients.confluent_client import ConfluentClient
 from tests.live.cluster import Broker, Cluster, ask

@@ -19,8 +19,8 @@ from confluent_kafka import (
 from confluent_kafka.admin import AclOperation, AdminClient, NewPartitions, NewTopic
 
 from cli.exits import ExitCode
-from partitions import wire
-from partitions.wire import ApiKey
+from partitions.protocol import wire
+from partitions.protocol.wire import ApiKey
 from tests.live.clients import Record
 from tests.live.clients.confluent_client import ConfluentClient, read_to_end
 from tests.live.cluster import Cluster

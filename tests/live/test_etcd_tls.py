@@ -18,7 +18,7 @@ from raftlog import free_ports
 from tests.live.sasl_broker import sasl_broker
 from tests.live.test_tls import AUTHORITY, send, write
 from tests.live.waiting import wait_for
-from tests.metadata.etcd.test_snapshots_against_etcd import run
+from tests.metadata.store.etcd.test_snapshots_against_etcd import run
 
 pytestmark = pytest.mark.live
 

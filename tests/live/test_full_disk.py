@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 from cli.shared_options import Address
-from partitions import wire
-from partitions.wire import ApiKey
+from partitions.protocol import wire
+from partitions.protocol.wire import ApiKey
 from tests.live.clients import Record
 from tests.live.clients.confluent_client import ConfluentClient
 from tests.live.cluster import Broker, Cluster, running

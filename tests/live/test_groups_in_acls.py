@@ -22,7 +22,7 @@ from confluent_kafka.admin import (
 from joserfc import jwt
 from joserfc.jwk import RSAKey
 
-from metadata.settings.security import AUTHORIZERS
+from metadata.cluster.settings.security import AUTHORIZERS
 from tests.live.conftest import command
 from tests.live.directory_server import NEEDED, SLAPD, directory_server
 from tests.live.sasl_broker import sasl_broker

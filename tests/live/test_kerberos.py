@@ -10,8 +10,8 @@ import pytest
 from aiokafka import AIOKafkaProducer
 from kafka import KafkaAdminClient
 
-from metadata.settings.authentication import KERBEROS_MODULE, KerberosLogin
-from partitions.security.sasl.exchange import SaslFailed
+from metadata.cluster.settings.authentication import KERBEROS_MODULE, KerberosLogin
+from partitions.broker.security.sasl.exchange import SaslFailed
 from raftlog.errors import Misconfigured
 from tests.live.conftest import command
 from tests.live.key_distribution_center import BROKER, MISSING, key_distribution_center
@@ -32,7 +32,7 @@ KERBEROS = {
 
 
 def test_what_kerberos_refuses(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    from partitions.security.kerberos import acceptor
+    from partitions.broker.security.kerberos import acceptor
 
     with key_distribution_center(tmp_path, monkeypatch) as keytab:
         accept = acceptor(KerberosLogin(BROKER, str(keytab)))

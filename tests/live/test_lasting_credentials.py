@@ -21,15 +21,15 @@ from joserfc import jwt
 from joserfc.jwk import ECKey
 
 from cli.exits import ExitCode
-from partitions.client import Address, Client, ClientError, TopicPartition, records, topics
-from partitions.client.security import Security
-from partitions.client.security.authentication import Bearer
-from partitions.client.security.refusals import SCRAM_PAUSE_MAX_S
-from partitions.client.sockets import Sockets, run
-from partitions.records import Record, build_batch, iter_records, split_batches
-from partitions.tools.admin.queues.lookup import find_queue
-from partitions.tools.admin.queues.progress import offsets
-from partitions.tools.security.users import set_password
+from partitions.clients.kafka import Address, Client, ClientError, TopicPartition, records, topics
+from partitions.clients.kafka.security import Security
+from partitions.clients.kafka.security.authentication import Bearer
+from partitions.clients.kafka.security.refusals import SCRAM_PAUSE_MAX_S
+from partitions.clients.kafka.sockets import Sockets, run
+from partitions.clients.tools.admin.queues.lookup import find_queue
+from partitions.clients.tools.admin.queues.progress import offsets
+from partitions.clients.tools.security.users import set_password
+from partitions.protocol.records import Record, build_batch, iter_records, split_batches
 from raftlog import free_ports
 from tests.live.cluster import ROOT, STOP_S
 from tests.live.conftest import command

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from confluent_kafka import KafkaException
 
-from partitions.security.ldap_server import ENTRIES_MAX, LdapServer
-from partitions.security.sasl.exchange import NotReady, SaslFailed
-from partitions.security.sasl.ldap_entries import LdapSearch, by_dn, by_search
+from partitions.broker.security.ldap_server import ENTRIES_MAX, LdapServer
+from partitions.broker.security.sasl.exchange import NotReady, SaslFailed
+from partitions.broker.security.sasl.ldap_entries import LdapSearch, by_dn, by_search
 from tests.live.directory_server import NEEDED, SLAPD, DirectoryServer, directory_server
 from tests.live.sasl_broker import sasl_broker
 from tests.live.test_authentication import PATIENCE_S, confluent, with_aiokafka, with_kafka_python

@@ -16,8 +16,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from cli.shared_options import Address
 from jepsen.links.proxies import open_proxies
 from jepsen.systems.quorate import Quorate
-from partitions import wire
-from partitions.wire import ApiKey
+from partitions.protocol import wire
+from partitions.protocol.wire import ApiKey
 from tests.live.raw import Connection
 from tests.live.waiting import wait_for
 

@@ -9,8 +9,8 @@ from contextlib import contextmanager, suppress
 
 import pytest
 
-from partitions import wire
-from partitions.wire import ApiKey
+from partitions.protocol import wire
+from partitions.protocol.wire import ApiKey
 from tests.live.clients import Record
 from tests.live.clients.confluent_client import ConfluentClient
 from tests.live.cluster import Broker, Cluster

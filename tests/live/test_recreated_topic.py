@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 import pytest
 from confluent_kafka import Producer
 
-from partitions.errors import ErrorCode, KafkaError
+from partitions.protocol.errors import ErrorCode, KafkaError
 from tests.live.clients.confluent_client import ConfluentClient, read_to_end, silent
 from tests.live.cluster import Cluster
 from tests.live.raw import wait_for_leaders

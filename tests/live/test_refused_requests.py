@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from partitions import wire
-from partitions.errors import ErrorCode
-from partitions.records import Record, build_batch
-from partitions.wire import ApiKey
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Record, build_batch
+from partitions.protocol.wire import ApiKey
 from tests.live.clients.confluent_client import ConfluentClient
 from tests.live.cluster import RECENT_MS, Broker, Cluster
 from tests.live.raw import Connection, connected, wait_for_leaders

@@ -13,7 +13,7 @@ from cli.records.printing import RecordOutput
 from cli.records.ranges import RecordSelection
 from cli.records.rendering import formatter
 from cli.shared_options import Address, Target
-from partitions.tools.errors import Failed
+from partitions.clients.tools.errors import Failed
 from tests.live.clients import Record
 from tests.live.clients.confluent_client import ConfluentClient, read_to_end
 from tests.live.cluster import Cluster, running

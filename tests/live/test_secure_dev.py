@@ -13,7 +13,7 @@ import pytest
 from aiokafka import AIOKafkaProducer
 from confluent_kafka import Consumer, KafkaError, Message, Producer
 
-from partitions.tools.client_settings.client_files import read_client_file
+from partitions.clients.tools.client_settings.client_files import read_client_file
 from tests.live.cluster import Cluster, running
 from tests.live.conftest import Result, command
 from tests.live.waiting import wait_for

@@ -7,9 +7,9 @@ from random import Random
 
 import pytest
 
-from partitions.client import Client, TopicPartition, records, topics
-from partitions.client.sockets import Sockets, run
-from partitions.records.header import HEADER_BYTES
+from partitions.clients.kafka import Client, TopicPartition, records, topics
+from partitions.clients.kafka.sockets import Sockets, run
+from partitions.protocol.records.header import HEADER_BYTES
 from raftlog.host import stream
 from raftlog.host.peer_listener import FRAME_HEADERS_BYTES_MAX
 from tests.live.cluster import Cluster

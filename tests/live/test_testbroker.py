@@ -17,8 +17,8 @@ import pytest
 from confluent_kafka import Consumer
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from partitions.fixture import unmocked
-from partitions.fixture.rebalance import JoiningConsumer
+from partitions.clients.fixture import unmocked
+from partitions.clients.fixture.rebalance import JoiningConsumer
 from partitions.testbroker import kafka_broker
 from tests.isolation import python_path
 from tests.live.cluster import ROOT
@@ -256,7 +256,7 @@ def test_a_rebalance_outlasts_its_wait_and_leaves_no_member(monkeypatch, protoco
     settings = {"group.protocol": protocol}
     with kafka_broker(secure=True) as kafka, sole_member(kafka, 2, settings) as consumer:
         with monkeypatch.context() as patch:
-            patch.setattr("partitions.fixture.rebalance.ADMIN_S", 0.1)
+            patch.setattr("partitions.clients.fixture.rebalance.ADMIN_S", 0.1)
             kafka.rebalance("billing")  # This thread holds the consumer.
         members = kafka._admin.members
         wait_for(lambda: len(members()) == 2, PATIENCE_S, "the second member")
@@ -280,7 +280,7 @@ class Frozen(confluent_kafka.Consumer):
         ctypes.PyDLL(None).sleep(600)  # This keeps the GIL, as librdkafka does.
 
 confluent_kafka.Consumer = Frozen
-from partitions.fixture import join_group
+from partitions.clients.fixture import join_group
 join_group.CLOSE_S = 1
 join_group.main()
 """

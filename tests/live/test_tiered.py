@@ -13,7 +13,7 @@ import pytest
 
 from cli.dev.plan import toml
 from metadata.cluster.feature_levels import TIERED_STORAGE
-from metadata.settings.loading import environment_name
+from metadata.cluster.settings.loading import environment_name
 from tests import s3_server
 from tests.live.cluster import running
 from tests.live.conftest import Command, command

@@ -21,7 +21,14 @@ def test_dir_lists_the_public_names() -> None:
 
 
 def test_importing_it_loads_neither_trio_nor_a_broker() -> None:
-    heavy = ["trio", "asyncio", "partitions", "confluent_kafka", "msgspec", "metadata.settings"]
+    heavy = [
+        "trio",
+        "asyncio",
+        "partitions",
+        "confluent_kafka",
+        "msgspec",
+        "metadata.cluster.settings",
+    ]
     code = f"import sys, metadata; print([name for name in {heavy} if name in sys.modules])"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert done.stdout.strip() == "[]"
@@ -30,7 +37,7 @@ def test_importing_it_loads_neither_trio_nor_a_broker() -> None:
 def test_the_store_needs_no_kafka() -> None:
     code = (
         "import sys, metadata; metadata.open; metadata.blocking; "
-        "print([n for n in 'partitions confluent_kafka msgspec metadata.settings'.split() "
+        "print([n for n in 'partitions confluent_kafka msgspec metadata.cluster.settings'.split() "
         "if n in sys.modules])"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)

@@ -5,7 +5,7 @@ import secrets
 import pytest
 
 from tests.live.cluster import ROOT
-from tests.metadata.store import etcd
+from tests.metadata.store import real_etcd as etcd
 from tests.pages.cluster import DESK
 from tests.pages.reader import block_of, reading
 

@@ -11,7 +11,7 @@ import pytest
 
 from tests.live import directory_server, key_distribution_center
 from tests.live.waiting import wait_for
-from tests.metadata.store import etcd
+from tests.metadata.store import real_etcd as etcd
 from tests.pages.cluster import OWN_SECRET, checkout, deploy
 from tests.pages.identity_provider import start_provider
 from tests.pages.lone_broker import ALONE, LOCAL, start

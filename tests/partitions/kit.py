@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from partitions.records import Record, build_batch
+from partitions.protocol.records import Record, build_batch
 
 TIME_MS = 1_000_000
 

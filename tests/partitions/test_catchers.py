@@ -5,29 +5,29 @@ from __future__ import annotations
 import ast
 from pathlib import Path
 
-from partitions.broker.protected import OF_ONE_COORDINATOR
+from partitions.broker.assembly.protected import OF_ONE_COORDINATOR
 
 ROOT = Path(__file__).parents[2]
+BROKER = "api assembly coordinators delays ops replicas security server tiering"
 FOLDERS = (
-    *("raftlog/core", "raftlog/engine", "raftlog/wal", "raftlog/disk", "metadata/quorum"),
-    *("metadata/cluster", "partitions/api", "partitions/broker", "partitions/coordinators"),
-    *("partitions/ops", "partitions/replicas", "partitions/security", "partitions/server"),
-    *("partitions/tiering", "partitions/object_stores", "partitions/delays"),
+    *("raftlog/core", "raftlog/engine", "raftlog/wal", "raftlog/disk"),
+    *("metadata/cluster", "partitions/object_stores"),
+    *(f"partitions/broker/{part}" for part in BROKER.split()),
 )
 WAYS = ("raise", ".contain(", "contain_call(", "on_fault(", ".fault(", "broken(", "not_checked(")
 HANDED_ON = {
     "raftlog/engine/wal_sync.py": "to the engine, like the error of a thread",
-    "partitions/api/framework/response_queue.py": "to the sessions that wait, as Failed",
-    "partitions/api/framework/context.py": "to the session, as Failed",
-    "partitions/server/host/authentication_threads.py": "to Authentications.not_checked",
+    "partitions/broker/api/framework/response_queue.py": "to the sessions that wait, as Failed",
+    "partitions/broker/api/framework/context.py": "to the session, as Failed",
+    "partitions/broker/server/host/authentication_threads.py": "to Authentications.not_checked",
     "partitions/object_stores/threads.py": "an object store's error, in its thread",
 }
 OF_THE_WHOLE_BROKER = {
     *("coordinators", "coordinator_calls", "state_coordinators", "member_memory", "rewinds"),
-    *("admission", "markers", "leader", "backoff", "bounds", "idle_partitions", "isolation"),
+    *("admission", "markers", "leader", "bounds", "idle_partitions", "isolation"),
     *("reading", "traffic", "dead_letters", "dead_letter_batch", "queue_retention", "share_topics"),
 }
-"""The modules of `partitions.coordinators` in which an exception ends the process."""
+"""The modules of `partitions.broker.coordinators` in which an exception ends the process."""
 
 
 def swallows(handler):
@@ -51,7 +51,7 @@ def test_nobody_swallows_an_unexpected_exception():
 
 def test_each_module_of_the_coordinators_belongs_to_one_of_them_or_to_the_broker():
     own = tuple(f"{module}." for module in OF_ONE_COORDINATOR)
-    paths = (ROOT / "partitions/coordinators").rglob("*.py")
+    paths = (ROOT / "partitions/broker/coordinators").rglob("*.py")
     others = {p.stem for p in paths if not ".".join(p.relative_to(ROOT).parts).startswith(own)}
     assert others - {"__init__"} == OF_THE_WHOLE_BROKER
 

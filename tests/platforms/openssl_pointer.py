@@ -8,7 +8,7 @@ import ssl
 import sys
 from pathlib import Path
 
-MODULE = Path(__file__).resolve().parents[2] / "partitions/tools/client_settings/openssl.py"
+MODULE = Path(__file__).resolve().parents[2] / "partitions/clients/tools/client_settings/openssl.py"
 
 
 def check():

@@ -18,12 +18,12 @@ from structlog.testing import capture_logs
 
 import metadata
 from cli.shared_options import Address, target_options
-from metadata.host import client_connections
 from metadata.store.errors import Unavailable
-from partitions.client import Client, dialing
-from partitions.server.host.shutdown import unless_stopped
-from partitions.tools.admin import connecting as commands
-from partitions.tools.target import step_s
+from metadata.store.host import client_connections
+from partitions.broker.server.host.shutdown import unless_stopped
+from partitions.clients.kafka import Client, dialing
+from partitions.clients.tools.admin import connecting as commands
+from partitions.clients.tools.target import step_s
 from raftlog import free_ports, system
 from raftlog.errors import Misconfigured
 from raftlog.host import PeerAddress, connecting
@@ -264,8 +264,8 @@ async def test_a_client_stays_with_a_member_whose_answers_are_slow(tmp_path, mon
                     both.start_soon(forward, theirs, ours, 0)
                     await forward(ours, theirs, 0.2)
 
-    monkeypatch.setattr("metadata.host.client.LOOK_S", 0.01)
-    monkeypatch.setattr("metadata.host.client.SILENT_S", 0.08)
+    monkeypatch.setattr("metadata.store.host.client.LOOK_S", 0.01)
+    monkeypatch.setattr("metadata.store.host.client.SILENT_S", 0.08)
     monkeypatch.setattr(connecting, "CONNECT_S", 0.05)
     port, near = free_ports.pick(2)
     async with metadata.open(tmp_path, f"127.0.0.1:{port}") as member:

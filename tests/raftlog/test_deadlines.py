@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from raftlog.deadlines import STALE_MAX, Deadlines
 from raftlog.testing.reactor import VirtualReactor
-from tests.partitions.api.fakes import ManualReactor
+from tests.partitions.broker.api.fakes import ManualReactor
 
 
 def test_each_item_is_called_at_its_deadline() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.ops.collector import TABLE
+from partitions.broker.ops.collector import TABLE
 from raftlog.metrics import exposition
 from raftlog.metrics.parsing import MetricSample, families
 

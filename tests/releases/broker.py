@@ -13,13 +13,13 @@ from typing import Any
 
 from cli.shared_options import Address
 from cli.supervision import processes
-from partitions.wire import ApiKey
-from partitions.wire.messages import Message
+from partitions.protocol.wire import ApiKey
+from partitions.protocol.wire.messages import Message
 from raftlog import free_ports
 from tests.live import raw
 from tests.live.cluster import controller_named_by
 from tests.live.waiting import wait_for
-from tests.partitions.wire.bodies import classes_of
+from tests.partitions.protocol.wire.bodies import classes_of
 from tests.releases import ROOT
 
 PATIENCE_S = 60.0

@@ -6,9 +6,9 @@ import time
 from dataclasses import dataclass
 from typing import Any
 
-from partitions.records.batch import build_batch
-from partitions.records.record import Record
-from partitions.wire import ApiKey
+from partitions.protocol.records.batch import build_batch
+from partitions.protocol.records.record import Record
+from partitions.protocol.wire import ApiKey
 from tests.releases.broker import Broker
 
 ACCEPT, RELEASE, REJECT = 1, 2, 3

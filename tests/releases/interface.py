@@ -100,7 +100,7 @@ def _call(thing: Any) -> Tree:
 
 def _python() -> Tree:
     from jepsen.pytest_plugin import metadata_store
-    from partitions.tools.tables.table import TopicTable
+    from partitions.clients.tools.tables.table import TopicTable
 
     things = {as_imported(name): thing for name, thing in public_names()}
     things |= {f"quorate.{name}": getattr(quorate, name) for name in MEMBERS}
@@ -137,8 +137,8 @@ def commands(command: click.Command, words: str = "quorate", *, hidden: bool = F
 
 def _exits() -> Tree:
     from cli.exits import ExitCode, exit_code
-    from partitions.server.host.process import EXIT_BROKEN
-    from partitions.tools import errors
+    from partitions.broker.server.host.process import EXIT_BROKEN
+    from partitions.clients.tools import errors
 
     kinds = [it for it in vars(errors).values() if inspect.isclass(it) and "kind" in vars(it)]
     return {
@@ -152,7 +152,7 @@ def _exits() -> Tree:
 
 
 def _settings() -> Tree:
-    from metadata.settings import table
+    from metadata.cluster.settings import table
 
     return {
         "broker setting": leaves(*table.every_broker_config(), *table.ALIASES),
@@ -163,8 +163,8 @@ def _settings() -> Tree:
 
 def _metrics() -> Tree:
     from metadata.store.metrics import table as store
-    from partitions.copy import metrics as copy
-    from partitions.ops.exported_metrics import SECTIONS, WORKERS
+    from partitions.broker.ops.exported_metrics import SECTIONS, WORKERS
+    from partitions.clients.copy import metrics as copy
     from raftlog.metrics.process import PROCESS
 
     return {
@@ -175,11 +175,11 @@ def _metrics() -> Tree:
 
 
 def _routes() -> Tree:
-    from metadata.etcd.gateway.connection import routes_of
-    from metadata.etcd.services.health import probes_of
-    from metadata.etcd.services.pages import pages_of
-    from metadata.etcd.services.table import methods_of
-    from partitions.ops.endpoints import PATHS
+    from metadata.store.etcd.gateway.connection import routes_of
+    from metadata.store.etcd.services.health import probes_of
+    from metadata.store.etcd.services.pages import pages_of
+    from metadata.store.etcd.services.table import methods_of
+    from partitions.broker.ops.endpoints import PATHS
 
     of_etcd = (*routes_of(methods_of(Mock(), Mock())), *pages_of(Mock()), *probes_of(Mock()))
     return {"admin route": leaves(*PATHS), "etcd route": leaves(*of_etcd)}

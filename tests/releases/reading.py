@@ -6,9 +6,9 @@ import json
 import zlib
 from typing import Any
 
-from partitions.records.batch import iter_records
-from partitions.records.header import split_batches
-from partitions.wire import ApiKey
+from partitions.protocol.records.batch import iter_records
+from partitions.protocol.records.header import split_batches
+from partitions.protocol.wire import ApiKey
 from tests.releases.broker import Broker
 
 TOPIC, BROKER, GROUP = 2, 4, 32

@@ -43,7 +43,7 @@ TABLES = {
     "presets": "jepsen.presets:PRESETS",
     "raft-faults": "raftlog.testing.simulation.options:FAULTS",
     "raft-options": "raftlog.testing.simulation.overrides:NAMES",
-    "loggers": "partitions.loggers:NAMES",
+    "loggers": "partitions.broker.loggers:NAMES",
     "store-errors": "metadata.store.errors:KINDS",
 }
 DUMPED = "dumped-records"
@@ -71,7 +71,7 @@ def walk() -> Spellings:
     """All spellings of this tree, with the fields and events that nobody relies on."""
     found = {("table", name): set(pkgutil.resolve_name(at)) for name, at in TABLES.items()}
     rows = import_module("metadata.cluster.codec").ROWS
-    sidecar = get_args(import_module("partitions.storage.sidecar").Record)
+    sidecar = get_args(import_module("partitions.broker.storage.sidecar").Record)
     found["table", DUMPED] = {each.__name__ for each in (*sidecar, *(row.type for row in rows))}
     for module, text in sources():
         found |= of_source(module, text)

@@ -12,7 +12,7 @@ from tests.releases import ROOT, protection, spellings
 from tests.releases.printed_types import printed
 from tests.releases.spellings import Spellings
 
-RECORDS = re.compile(r"(metadata\.cluster|partitions\.coordinators)\.[\w.]*records\.")
+RECORDS = re.compile(r"(metadata\.cluster|partitions\.broker\.coordinators)\.[\w.]*records\.")
 """`log dump` prints these as values of any type, so mypy cannot tell."""
 
 

@@ -22,8 +22,8 @@ REJOIN = "tests/raftlog/engine/test_rejoin.py"
 ENGINE = "tests/raftlog/engine/test_engine.py"
 WAL = "tests/raftlog/wal/"
 SEGMENTS = "tests/raftlog/disk/"
-STORAGE = "tests/partitions/storage/"
-REPLICAS = "tests/partitions/replicas/"
+STORAGE = "tests/partitions/broker/storage/"
+REPLICAS = "tests/partitions/broker/replicas/"
 
 
 class Case(NamedTuple):

@@ -7,11 +7,11 @@ from typing import Any
 
 from pytest import MonkeyPatch
 
-from partitions.records import parse_header
-from partitions.replicas.replica import PartitionReplica
-from partitions.storage import leader_epochs
-from partitions.storage.log import PartitionLog
-from partitions.storage.states.producers import ProducerTable
+from partitions.broker.replicas.replica import PartitionReplica
+from partitions.broker.storage import leader_epochs
+from partitions.broker.storage.log import PartitionLog
+from partitions.broker.storage.states.producers import ProducerTable
+from partitions.protocol.records import parse_header
 from raftlog.core import following
 from raftlog.disk.segment_log import SegmentLog
 from raftlog.engine import Engine
@@ -150,4 +150,4 @@ def knows_epochs_by_their_number_alone(patch: MonkeyPatch) -> None:
             return leader_epochs.UNDEFINED
         return asked, known.get(asked + 1, end_offset)
 
-    patch.setattr("partitions.storage.log.partition_log.end_of_epoch", end_of_epoch)
+    patch.setattr("partitions.broker.storage.log.partition_log.end_of_epoch", end_of_epoch)

@@ -17,13 +17,13 @@ from cli.input.addresses import AddressText
 from cli.input.values import Seconds
 from cli.shared_options import is_given, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, note
-from partitions.tools.errors import Denied, Differs, Failed, Invalid
+from partitions.clients.tools.errors import Denied, Differs, Failed, Invalid
 
 if TYPE_CHECKING:
     from cli.copying.backups import Document
     from cli.copying.objects import BackupLocation
     from cli.copying.store import StoreAccess
-    from partitions.tools.target import Target
+    from partitions.clients.tools.target import Target
     from raftlog.addresses import Address
 
 SHOWN = ("time", "topics", "partitions", "offsets", "groups", "users", "store", "bytes")
@@ -105,9 +105,9 @@ def create(
     records since the last backup.
     """
     from cli.copying import backups, running
-    from partitions.copy.cluster.describing import HIDDEN_TOPICS
-    from partitions.copy.model import TopicSelection
-    from partitions.tools.admin.open_transactions import held_back_failure
+    from partitions.clients.copy.cluster.describing import HIDDEN_TOPICS
+    from partitions.clients.copy.model import TopicSelection
+    from partitions.clients.tools.admin.open_transactions import held_back_failure
 
     if not follow and (metrics is not None or is_given("lag_s")):
         raise Invalid("--max-lag and --metrics need --follow")

@@ -15,7 +15,7 @@ from cli.meta_credentials import Credentials
 from cli.shared_options import Command, passed_as
 from cli.variables import BACKUP_PASSPHRASE_VARIABLE
 from metadata.input import files, units
-from partitions.tools.errors import Invalid
+from partitions.clients.tools.errors import Invalid
 
 if TYPE_CHECKING:
     from cli.copying.objects import BackupLocation

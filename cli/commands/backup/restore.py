@@ -20,7 +20,7 @@ from cli.input.connection_options import same_cluster_options
 from cli.input.values import MomentType
 from cli.shared_options import Setting, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
-from partitions.tools.errors import (
+from partitions.clients.tools.errors import (
     ClusterUnavailable,
     Differs,
     Failed,
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from cli.copying.backups import Document
     from cli.copying.objects import BackupLocation
     from cli.copying.store import StoreAccess
-    from partitions.tools.target import Target
+    from partitions.clients.tools.target import Target
 
 COLUMNS = {
     "topic": "TOPIC",
@@ -156,10 +156,10 @@ def restore(
     the output, because a finished restore cannot be repeated.
     """
     from cli.copying import backups, running
-    from partitions.copy.backup.planned_points import RestoreSelection
-    from partitions.copy.backup.restore import RestoreOptions
-    from partitions.copy.findings import report_lines
-    from partitions.tools.security.collector import warn_of_ignored_groups
+    from partitions.clients.copy.backup.planned_points import RestoreSelection
+    from partitions.clients.copy.backup.restore import RestoreOptions
+    from partitions.clients.copy.findings import report_lines
+    from partitions.clients.tools.security.collector import warn_of_ignored_groups
 
     choice = RestoreSelection(
         topics=_names(topics), time_ms=time_ms, all_records=all_records, skips_damage=skip_damaged
@@ -219,8 +219,8 @@ def _names(given: tuple[str, ...]) -> dict[str, str | None]:
 
 
 def _settings(given: tuple[tuple[str, str], ...]) -> dict[str, str]:
-    from metadata.settings import topic_definition
-    from metadata.settings.errors import InvalidConfig
+    from metadata.cluster.settings import topic_definition
+    from metadata.cluster.settings.errors import InvalidConfig
 
     settings = {}
     for key, text in given:

@@ -12,7 +12,7 @@ from cli.commands.backup.options import location_options, passphrase_option, rat
 from cli.input.values import Duration
 from cli.shared_options import output_option
 from cli.terminal.output import emit_many_rows, emit_record, note
-from partitions.tools.errors import Differs, Failed, Invalid
+from partitions.clients.tools.errors import Differs, Failed, Invalid
 
 if TYPE_CHECKING:
     from cli.copying.objects import BackupLocation
@@ -89,8 +89,8 @@ def verify(location: BackupLocation, passphrase: str | None, rate: int | None, o
     ACLs hid something from that backup, or if an open transaction held back committed records.
     """
     from cli.copying import backups, running
-    from partitions.copy.backup.encryption import WRONG_PASSPHRASE
-    from partitions.copy.model import CopyFaultKind
+    from partitions.clients.copy.backup.encryption import WRONG_PASSPHRASE
+    from partitions.clients.copy.model import CopyFaultKind
 
     found = running.run(partial(backups.verify, location, passphrase, rate))
     problems = [*[each["message"] for each in found["faults"]], *found["damage"]]

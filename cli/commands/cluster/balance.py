@@ -10,10 +10,10 @@ from cli.commands.reassign import until_moved
 from cli.input.values import Seconds
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows
-from partitions.tools.errors import Failed, TimedOut
+from partitions.clients.tools.errors import Failed, TimedOut
 
 if TYPE_CHECKING:
-    from partitions.tools.admin.reassignments.balance import BalanceSummary, BrokerChange
+    from partitions.clients.tools.admin.reassignments.balance import BalanceSummary, BrokerChange
 
 
 @click.command(epilog="Example: quorate cluster balance --sample 10 --dry-run")
@@ -60,8 +60,8 @@ def balance(
     --wait. In that case, run it again. With --leaders-only, it exits with 1 if a preferred broker
     cannot lead, for example because it is down, drained or behind.
     """
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import balance as balancing
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.reassignments import balance as balancing
 
     if leaders_only:
         if sample_s:
@@ -83,9 +83,9 @@ def balance(
 
 
 def _restore_leaders(dry_run: bool, output: str, target: Target) -> None:
-    from partitions.stop_risks import by_reason
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments import leaders
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.reassignments import leaders
+    from partitions.protocol.stop_risks import by_reason
 
     found = run(target, leaders.restore, dry_run=dry_run)
     failures = [(each["topic"], each["partition"], each["reason"]) for each in found["failures"]]

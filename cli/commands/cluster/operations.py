@@ -7,7 +7,7 @@ import click
 from cli.input.completion import complete_brokers, complete_topics
 from cli.shared_options import Target, dry_run_option, output_option, target_options
 from cli.terminal.output import emit_rows, note
-from partitions.tools.errors import Invalid
+from partitions.clients.tools.errors import Invalid
 
 _SUBJECT = {key: key.upper() for key in ("kind", "broker", "topic", "partition", "brokers")}
 _STATE = {"state": "STATE", "partitions_left": "PARTITIONS LEFT", "problem": "PROBLEM"}
@@ -42,8 +42,8 @@ def list_operations(output: str, target: Target) -> None:
     A topic that you may not describe is shown as (hidden).
     """
     from metadata.input.partition_names import HIDDEN, not_described
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments.pending_operations import rows
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.reassignments.pending_operations import rows
 
     found = run(target, rows)
     emit_rows(output, found, _SUBJECT | _STATE)
@@ -84,8 +84,10 @@ def cancel(
     deleted are recreated. A partition keeps its current assignment, even if that has fewer
     replicas.
     """
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.reassignments.pending_operations import cancel as cancel_operations
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.reassignments.pending_operations import (
+        cancel as cancel_operations,
+    )
 
     subject: int | tuple[str, int]
     if broker is not None and topic is None and partition is None:

@@ -15,7 +15,7 @@ import click
 
 from cli.input.paths import InputFile, UserPath
 from cli.shared_options import dry_run_option, output_option
-from partitions.tools.errors import Failed, Invalid, PreconditionFailed
+from partitions.clients.tools.errors import Failed, Invalid, PreconditionFailed
 
 if TYPE_CHECKING:
     from cli.offline.recovery import GroupSelection
@@ -281,7 +281,7 @@ def machine_errors(data: Path) -> Iterator[None]:
     except (Misconfigured, Inaccessible) as error:
         raise PreconditionFailed(f"{data}: {error}") from error
     except CorruptLog as error:
-        from metadata.host.salvage import advice_on_interrupted_write
+        from metadata.store.host.salvage import advice_on_interrupted_write
 
         if advice := advice_on_interrupted_write(data):
             raise PreconditionFailed(f"{data}: {advice}") from error

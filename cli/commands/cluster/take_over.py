@@ -6,7 +6,7 @@ import click
 
 from cli.shared_options import Target, dry_run_option, output_option, target_options
 from cli.terminal.output import echo, emit_json, note
-from partitions.tools.errors import Failed
+from partitions.clients.tools.errors import Failed
 
 
 @click.command("take-over", epilog="Example: quorate cluster take-over --dry-run")
@@ -26,8 +26,8 @@ def take_over(dry_run: bool, force: bool, output: str, target: Target) -> None:
     running owner keeps renewing a token in the object store. If it did so in the last minute, the
     command exits with 1, unless --force is given.
     """
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.tiering import stops
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.tiering import stops
 
     found = run(target, stops.take_over, validate_only=dry_run, force=force)
     age_s = None if found.token_age_ms < 0 else found.token_age_ms // 1000

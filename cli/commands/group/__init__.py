@@ -2,5 +2,5 @@
 
 `main` lists, describes and deletes groups. `reset` moves the offsets of groups without members, and
 `files` reads and writes offsets as CSV for it. `selection` has the GROUP argument that `main` and
-`reset` share. The requests are in `partitions.client.groups`.
+`reset` share. The requests are in `partitions.clients.kafka.groups`.
 """

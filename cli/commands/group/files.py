@@ -12,8 +12,8 @@ import re
 from collections.abc import Iterator, Mapping
 
 from metadata.input.files import PLAN, InvalidFile, Source, read_text
-from partitions.client import TopicPartition
-from partitions.tools.errors import Failed
+from partitions.clients.kafka import TopicPartition
+from partitions.clients.tools.errors import Failed
 
 Offsets = dict[str | None, dict[TopicPartition, int]]
 """A file's offsets are keyed by group name, or by None if the file has no group column."""

@@ -16,22 +16,21 @@ from cli.shared_options import Target, dry_run_option, output_option, target_opt
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 from metadata.input.partition_names import not_described
 from metadata.input.text import hint
-from partitions.client import Client, ClientError, TopicPartition, offsets
-from partitions.client.groups import descriptions, resets
-from partitions.client.groups.descriptions import DescribedGroup, GroupProtocol
-from partitions.client.groups.progress import positions
-from partitions.errors import ErrorCode
-from partitions.tools.admin import groups
-from partitions.tools.admin.connecting import doing, failed_of, failure, retold, run
-from partitions.tools.admin.error_codes import code_name, type_of
-from partitions.tools.admin.group_rows import (
+from partitions.clients.kafka import Client, ClientError, TopicPartition, offsets
+from partitions.clients.kafka.groups import descriptions, resets
+from partitions.clients.kafka.groups.descriptions import DescribedGroup, GroupProtocol
+from partitions.clients.kafka.groups.progress import positions
+from partitions.clients.tools.admin import groups
+from partitions.clients.tools.admin.connecting import doing, failed_of, failure, retold, run
+from partitions.clients.tools.admin.error_codes import code_name, type_of
+from partitions.clients.tools.admin.group_rows import (
     GroupDescription,
     MemberRow,
     RebalancesRow,
     SubtopologyRow,
 )
-from partitions.tools.admin.topic_partitions import PartitionSelection, why_unlisted
-from partitions.tools.errors import (
+from partitions.clients.tools.admin.topic_partitions import PartitionSelection, why_unlisted
+from partitions.clients.tools.errors import (
     Denied,
     Failed,
     Incomplete,
@@ -41,7 +40,8 @@ from partitions.tools.errors import (
     common_type,
     error_fields,
 )
-from partitions.tools.words import duration
+from partitions.clients.tools.words import duration
+from partitions.protocol.errors import ErrorCode
 
 STATES = (
     "Stable",

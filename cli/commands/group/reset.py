@@ -18,14 +18,14 @@ from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import emit_bytes, emit_rows, note
 from metadata.input.files import InvalidFile
 from metadata.input.partition_names import some_of
-from partitions.client import Client, ClientError, TopicPartition, visibility
-from partitions.client.groups.resets import Goal
-from partitions.tools.admin.connecting import run, waiting_for
-from partitions.tools.admin.group_resets import Plan, reset_all
-from partitions.tools.admin.group_rows import ResetRow
-from partitions.tools.admin.groups import COORDINATOR, failure_of, named
-from partitions.tools.admin.topic_partitions import PartitionSelection
-from partitions.tools.errors import Denied, Failed, Incomplete, Invalid, common_type
+from partitions.clients.kafka import Client, ClientError, TopicPartition, visibility
+from partitions.clients.kafka.groups.resets import Goal
+from partitions.clients.tools.admin.connecting import run, waiting_for
+from partitions.clients.tools.admin.group_resets import Plan, reset_all
+from partitions.clients.tools.admin.group_rows import ResetRow
+from partitions.clients.tools.admin.groups import COORDINATOR, failure_of, named
+from partitions.clients.tools.admin.topic_partitions import PartitionSelection
+from partitions.clients.tools.errors import Denied, Failed, Incomplete, Invalid, common_type
 
 _COLUMNS = {"topic": "TOPIC", "partition": "PARTITION", "old": "OFFSET", "new": "NEW OFFSET"}
 

@@ -8,10 +8,10 @@ from cli.input.completion import complete_groups
 from cli.input.names import name_argument
 from cli.shared_options import Command
 from cli.terminal.output import note
-from partitions.client import Client, visibility
-from partitions.tools.admin.connecting import retold
-from partitions.tools.admin.groups import listing
-from partitions.tools.errors import Incomplete, Invalid
+from partitions.clients.kafka import Client, visibility
+from partitions.clients.tools.admin.connecting import retold
+from partitions.clients.tools.admin.groups import listing
+from partitions.clients.tools.errors import Incomplete, Invalid
 
 
 def groups_argument(command: Command) -> Command:

@@ -12,7 +12,7 @@ import click
 from cli.commands.jepsen.suite import INVALID, VALID, choice, store_option
 from cli.shared_options import output_option
 from cli.terminal.output import emit_rows, note
-from partitions.tools.errors import Invalid
+from partitions.clients.tools.errors import Invalid
 
 if TYPE_CHECKING:
     from jepsen.mutant_matrix import MatrixRow

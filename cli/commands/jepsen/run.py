@@ -27,7 +27,7 @@ from cli.input.values import Seconds
 from cli.shared_options import Number, output_option
 from cli.terminal.output import emit_rows, note
 from metadata.input.files import InvalidFile
-from partitions.tools.errors import Failed
+from partitions.clients.tools.errors import Failed
 
 if TYPE_CHECKING:
     from jepsen.checkers.verdict import Verdict
@@ -91,9 +91,9 @@ def _client_security(path: Path | None, systems: Sequence[str]) -> ClientSecurit
     if path is None:
         return None
     from jepsen.systems.brokers import ClientSecurity
-    from partitions.tools.client_settings.client_files import read_client_file
-    from partitions.tools.client_settings.key_stores import with_contents
-    from partitions.tools.client_settings.security import parse
+    from partitions.clients.tools.client_settings.client_files import read_client_file
+    from partitions.clients.tools.client_settings.key_stores import with_contents
+    from partitions.clients.tools.client_settings.security import parse
 
     if list(systems) != ["kafka-compatible"]:
         raise click.UsageError("--client-config is only for --system kafka-compatible.")

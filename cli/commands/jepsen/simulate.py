@@ -19,7 +19,7 @@ from cli.input.param_type import ParamType
 from cli.input.values import Seconds
 from cli.shared_options import output_option
 from cli.terminal.output import emit_rows, note
-from partitions.tools.errors import Failed
+from partitions.clients.tools.errors import Failed
 
 if TYPE_CHECKING:
     from jepsen.simulated import RunOutcome

@@ -13,7 +13,7 @@ import click
 from cli.input.param_type import ParamType
 from cli.input.paths import UserPath
 from cli.terminal.output import emit_record, emit_rows, note
-from partitions.tools.errors import Failed
+from partitions.clients.tools.errors import Failed
 
 if TYPE_CHECKING:
     from jepsen.checkers.verdict import Verdict

@@ -17,11 +17,11 @@ from cli.records.encodings import json_value
 from cli.shared_options import StoreTarget, dry_run_option, members_options, output_option
 from cli.terminal.output import emit_record, emit_rows
 from metadata.input.text import printable
-from partitions.tools.errors import NotFound
+from partitions.clients.tools.errors import NotFound
 
 if TYPE_CHECKING:
     from metadata import Permission, Store
-    from metadata.host.auth import Access
+    from metadata.store.host.auth import Access
 
 ROOT = "root"
 

@@ -9,7 +9,7 @@ from cli.logs import configure
 from cli.shared_options import StoreTarget
 from cli.terminal.output import note
 from cli.variables import SECRET_VARIABLE
-from partitions.tools.errors import (
+from partitions.clients.tools.errors import (
     AlreadyExists,
     AuthenticationFailed,
     Denied,
@@ -20,7 +20,7 @@ from partitions.tools.errors import (
     TimedOut,
     Unreachable,
 )
-from partitions.tools.notices import waiting
+from partitions.clients.tools.notices import waiting
 
 if TYPE_CHECKING:
     from metadata import Store
@@ -68,7 +68,7 @@ async def _connected(members: StoreTarget, work: Callable[[Store], Awaitable[T]]
     configure("text", "stderr")
     import trio
 
-    from metadata.host.client import connect
+    from metadata.store.host.client import connect
 
     addresses, credentials = map(str, members.addresses), members.credentials.arguments()
     async with connect(*addresses, timeout=members.timeout_s, **credentials) as store:

@@ -19,7 +19,7 @@ from cli.shared_options import StoreTarget, members_options, output_option
 from cli.terminal.output import echo, emit_json, emit_record
 from metadata.input.text import printable
 from metadata.input.units import SECONDS
-from partitions.tools.errors import Failed, NotFound, PreconditionFailed
+from partitions.clients.tools.errors import Failed, NotFound, PreconditionFailed
 
 if TYPE_CHECKING:
     from metadata import Held, Store

@@ -16,7 +16,7 @@ from cli.records.encodings import json_value
 from cli.shared_options import StoreTarget, dry_run_option, members_options, output_option
 from cli.terminal.output import emit_bytes, emit_json, emit_record, emit_rows
 from metadata.input.text import printable
-from partitions.tools.errors import Invalid, NotFound
+from partitions.clients.tools.errors import Invalid, NotFound
 
 if TYPE_CHECKING:
     from metadata import KeyValue, Store

@@ -11,7 +11,7 @@ from cli.input.values import Amount
 from cli.shared_options import StoreTarget, dry_run_option, members_options, output_option
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows
 from metadata.input.units import SECONDS
-from partitions.tools.errors import NotFound
+from partitions.clients.tools.errors import NotFound
 
 if TYPE_CHECKING:
     from metadata import Store

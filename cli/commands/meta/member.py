@@ -123,7 +123,7 @@ def update(
 
 
 def _preview(verb: str, member: Address, output: str, members: StoreTarget) -> None:
-    from metadata.host.store import member_at
+    from metadata.store.host.store import member_at
     from metadata.store.member_checks import check_removal
 
     async def check(store: Store) -> None:

@@ -12,8 +12,8 @@ from cli.commands.meta.connecting import connected, failure
 from cli.exits import ExitCode
 from cli.shared_options import Address, StoreTarget, members_options, output_option
 from cli.terminal.output import emit_rows, note
-from partitions.tools.errors import Failed, error_fields
-from partitions.tools.target import step_s
+from partitions.clients.tools.errors import Failed, error_fields
+from partitions.clients.tools.target import step_s
 
 if TYPE_CHECKING:
     from metadata import Store

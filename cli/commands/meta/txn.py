@@ -24,7 +24,7 @@ from cli.shared_options import StoreTarget, members_options, output_option
 from cli.terminal.output import echo, emit_json, emit_record
 from metadata.input import files
 from metadata.input.text import printable
-from partitions.tools.errors import Invalid
+from partitions.clients.tools.errors import Invalid
 
 if TYPE_CHECKING:
     from metadata import TxnResult

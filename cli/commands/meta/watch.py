@@ -16,7 +16,7 @@ from cli.records.encodings import json_value
 from cli.shared_options import StoreTarget, members_options, output_option
 from cli.terminal.output import echo, emit_json
 from metadata.input.text import printable
-from partitions.tools.errors import Invalid
+from partitions.clients.tools.errors import Invalid
 
 if TYPE_CHECKING:
     from metadata import Event, Store

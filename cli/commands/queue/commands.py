@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager, suppress
 from cli.commands.queue.starting import CannotStart, cannot_start, obstacle
 from cli.supervision.user_command import LOOK_S, UserCommand, reaped_marker
 from cli.terminal.output import note
-from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, AcquiredRecord
+from partitions.clients.kafka.groups.share_consumer import ACCEPT, REJECT, RELEASE, AcquiredRecord
 
 REJECTED = 65
 """A command rejects its message with this exit code, EX_DATAERR of sysexits.h. It means that the

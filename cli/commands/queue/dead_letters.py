@@ -24,16 +24,20 @@ from cli.shared_options import (
 )
 from cli.terminal.output import emit_json, for_terminal, note
 from metadata.input.text import hint, printable
-from partitions.records.unpacking import NeededFields, PartitionRecords
-from partitions.records.unsent import Unsent
-from partitions.tools.admin.connecting import complete, connected, run
-from partitions.tools.admin.queues.dead_letters import origin, topic_of
-from partitions.tools.admin.queues.journal import unsent_dead_letters
-from partitions.tools.admin.queues.lookup import ShareQueue, find_with_dead_letters
-from partitions.tools.admin.queues.replay import Replay, ReplayOutcome, require_dead_letter_topic
-from partitions.tools.errors import Failed
-from partitions.tools.notices import ProgressReporter
-from partitions.tools.words import counted
+from partitions.clients.tools.admin.connecting import complete, connected, run
+from partitions.clients.tools.admin.queues.dead_letters import origin, topic_of
+from partitions.clients.tools.admin.queues.journal import unsent_dead_letters
+from partitions.clients.tools.admin.queues.lookup import ShareQueue, find_with_dead_letters
+from partitions.clients.tools.admin.queues.replay import (
+    Replay,
+    ReplayOutcome,
+    require_dead_letter_topic,
+)
+from partitions.clients.tools.errors import Failed
+from partitions.clients.tools.notices import ProgressReporter
+from partitions.clients.tools.words import counted
+from partitions.protocol.records.unpacking import NeededFields, PartitionRecords
+from partitions.protocol.records.unsent import Unsent
 
 
 @click.command(

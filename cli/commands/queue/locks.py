@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import time
 
-from partitions.client import ClientError
-from partitions.client.groups.share_consumer import AcquiredRecord
+from partitions.clients.kafka import ClientError
+from partitions.clients.kafka.groups.share_consumer import AcquiredRecord
 
 
 class MessageLocks:

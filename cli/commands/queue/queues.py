@@ -6,8 +6,8 @@ from typing import Any
 
 from cli.commands.produce import BUFFER_KIB, GUARANTEES, require_topic
 from cli.shared_options import Target
-from partitions.tools.librdkafka import clients
-from partitions.tools.librdkafka.logins import FailedLogins
+from partitions.clients.tools.librdkafka import clients
+from partitions.clients.tools.librdkafka.logins import FailedLogins
 
 SENT_S = 60.0
 

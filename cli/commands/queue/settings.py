@@ -8,7 +8,7 @@ import click
 
 from cli.input.values import Seconds
 from cli.shared_options import Command, Number, passed_as
-from partitions.tools.admin.queues.settings import OPTIONS
+from partitions.clients.tools.admin.queues.settings import OPTIONS
 
 
 def _settings(given: dict[str, Any]) -> dict[str, str]:

@@ -10,7 +10,7 @@ import errno
 import os
 import shutil
 
-from partitions.tools.errors import Failed
+from partitions.clients.tools.errors import Failed
 
 _SHORTAGES = (errno.EAGAIN, errno.ENOMEM, errno.EMFILE, errno.ENFILE, errno.ETXTBSY)
 _FIRST_LINE_BYTES = 512

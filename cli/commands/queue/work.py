@@ -20,11 +20,18 @@ from cli.shared_options import Target, target_options
 from cli.supervision.user_command import ProcessMarkers, on_ending_signals
 from cli.terminal.output import note
 from metadata.input.text import hint
-from partitions.client import Client, ClientError
-from partitions.client.groups.descriptions import GroupProtocol, describe
-from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, ShareConsumer
-from partitions.tools.admin.connecting import complete, connected, failure, long_running, run, told
-from partitions.tools.admin.queues.lookup import (
+from partitions.clients.kafka import Client, ClientError
+from partitions.clients.kafka.groups.descriptions import GroupProtocol, describe
+from partitions.clients.kafka.groups.share_consumer import ACCEPT, REJECT, RELEASE, ShareConsumer
+from partitions.clients.tools.admin.connecting import (
+    complete,
+    connected,
+    failure,
+    long_running,
+    run,
+    told,
+)
+from partitions.clients.tools.admin.queues.lookup import (
     DEAD_LETTER_SETTING,
     ShareQueue,
     find_queue,
@@ -32,9 +39,9 @@ from partitions.tools.admin.queues.lookup import (
     hides_settings,
     require_only_reader,
 )
-from partitions.tools.admin.queues.progress import offsets
-from partitions.tools.admin.queues.stats import settings_of
-from partitions.tools.errors import Denied, Failed, Invalid, Terminated
+from partitions.clients.tools.admin.queues.progress import offsets
+from partitions.clients.tools.admin.queues.stats import settings_of
+from partitions.clients.tools.errors import Denied, Failed, Invalid, Terminated
 
 EMPTY_S = 1.0
 """With --until-end, a worker that has been idle for this many seconds asks the brokers whether the

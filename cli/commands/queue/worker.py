@@ -12,8 +12,8 @@ from functools import partial
 from cli.commands.queue.locks import MessageLocks
 from cli.commands.queue.starting import CannotStart
 from cli.terminal.output import note
-from partitions.client import ClientError
-from partitions.client.groups.share_consumer import (
+from partitions.clients.kafka import ClientError
+from partitions.clients.kafka.groups.share_consumer import (
     RELEASE,
     RENEW,
     UNUSED,
@@ -21,8 +21,8 @@ from partitions.client.groups.share_consumer import (
     DueAcknowledgement,
     ShareConsumer,
 )
-from partitions.tools.admin.connecting import complete, told
-from partitions.tools.errors import Failed
+from partitions.clients.tools.admin.connecting import complete, told
+from partitions.clients.tools.errors import Failed
 
 WAIT_S = 0.1
 """The worker notices within this many seconds that a command has exited."""

@@ -26,14 +26,14 @@ from cli.shared_options import (
     target_options,
 )
 from cli.terminal.output import echo, emit_json, emit_rows, note
-from partitions.tools.errors import Denied, Failed, Incomplete, Invalid, error_fields
-from partitions.tools.words import size
+from partitions.clients.tools.errors import Denied, Failed, Incomplete, Invalid, error_fields
+from partitions.clients.tools.words import size
 
 if TYPE_CHECKING:
-    from partitions.client import Client, ClientError, TopicPartition
-    from partitions.errors import ErrorCode
-    from partitions.tools.admin.topic_partitions import PartitionSelection
-    from partitions.tools.admin.topics import PartitionRow
+    from partitions.clients.kafka import Client, ClientError, TopicPartition
+    from partitions.clients.tools.admin.topic_partitions import PartitionSelection
+    from partitions.clients.tools.admin.topics import PartitionRow
+    from partitions.protocol.errors import ErrorCode
 
 TIER_COLUMNS = {
     "local_start": "LOCAL FROM",
@@ -99,10 +99,10 @@ def create(
     Each topic's outcome is reported, even when others fail. Use one replica, or at least three. A
     write needs a majority of the replicas, so a topic with two tolerates no failure.
     """
-    from partitions.errors import ErrorCode
-    from partitions.tools.admin import topics, two_replicas
-    from partitions.tools.admin.configs import TOPIC, plain_value
-    from partitions.tools.admin.connecting import failure, run
+    from partitions.clients.tools.admin import topics, two_replicas
+    from partitions.clients.tools.admin.configs import TOPIC, plain_value
+    from partitions.clients.tools.admin.connecting import failure, run
+    from partitions.protocol.errors import ErrorCode
 
     config = {key: plain_value(TOPIC, key, text) for key, text in configs}
     sizes = partitions or -1, replication_factor or -1
@@ -131,8 +131,8 @@ def list_topics(
 
     With patterns, only those whose whole name matches one. `*` and `?` are as in a shell.
     """
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.topics import described
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.topics import described
 
     try:
         wanted = [re.compile(each if regex else fnmatch.translate(each)) for each in patterns]
@@ -183,9 +183,9 @@ def describe(
     With --offsets, it exits with 1 if a leader does not report its offsets, which are then shown as
     `-`.
     """
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.tiering.states import rows_with_tiers
-    from partitions.tools.admin.topics import (
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.tiering.states import rows_with_tiers
+    from partitions.clients.tools.admin.topics import (
         add_offsets,
         add_settings,
         add_sizes,
@@ -292,10 +292,10 @@ def delete(
 
     Each topic's outcome is reported, also when others fail.
     """
-    from partitions.errors import ErrorCode
-    from partitions.tools.admin import topics
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.topic_partitions import advice_for
+    from partitions.clients.tools.admin import topics
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.topic_partitions import advice_for
+    from partitions.protocol.errors import ErrorCode
 
     if dry_run:
         errors = run(target, topics.preview_deletion, names)
@@ -322,7 +322,7 @@ def _report(
     `harmless` maps the error codes that mean there was nothing to do to the outcome to print.
     `advice` maps topic names to the advice for their errors.
     """
-    from partitions.tools.admin.connecting import failed_of, failure
+    from partitions.clients.tools.admin.connecting import failed_of, failure
 
     rows, failures = [], []
     for name, error in errors.items():
@@ -376,7 +376,7 @@ def alter(
     `quorate config list --topic` shows the settings.
     """
     from cli.commands.config import alter_and_report
-    from partitions.tools.admin.configs import TOPIC, ConfigOwner, SettingChange
+    from partitions.clients.tools.admin.configs import TOPIC, ConfigOwner, SettingChange
 
     changes = [SettingChange("set", key, value) for key, value in configs]
     changes += [SettingChange("unset", key) for key in deleted]
@@ -402,8 +402,8 @@ def add_partitions(
     Records with the same key may go to another partition than before. Clients see new partitions
     when they next refresh their metadata (metadata.max.age.ms, five minutes by default).
     """
-    from partitions.tools.admin.connecting import run
-    from partitions.tools.admin.growth import grow
+    from partitions.clients.tools.admin.connecting import run
+    from partitions.clients.tools.admin.growth import grow
 
     grown = run(target, grow, name, total, accepts_moved_keys=accepts_moved_keys)
     rows = [{"topic": each, "partitions": total} for each in grown]
@@ -433,9 +433,9 @@ def trim(
 
     Each partition's outcome is reported, also when others fail.
     """
-    from partitions.tools.admin import topics
-    from partitions.tools.admin.connecting import failed_of, run
-    from partitions.tools.admin.topic_partitions import PartitionSelection, offsets_failure
+    from partitions.clients.tools.admin import topics
+    from partitions.clients.tools.admin.connecting import failed_of, run
+    from partitions.clients.tools.admin.topic_partitions import PartitionSelection, offsets_failure
 
     if (before is None) is not everything:
         raise Invalid("give --before OFFSET, or --everything")
@@ -470,7 +470,7 @@ async def _trim(
     client: Client, selection: PartitionSelection, before: int | None
 ) -> tuple[dict[TopicPartition, int | ClientError], int | None]:
     """Trim, and also return the topic's size on disk if that has not fallen."""
-    from partitions.tools.admin import log_dirs, topics
+    from partitions.clients.tools.admin import log_dirs, topics
 
     size_before = None if before is None else await log_dirs.size_of(client, selection.topic)
     found = await topics.trim(client, selection, before)

@@ -11,11 +11,11 @@ import click
 from cli.input.completion import complete_assignments
 from cli.shared_options import Setting, Target, output_option, target_options, wait_option
 from cli.terminal.output import emit_rows, note
-from partitions.tools.errors import Failed, Invalid
+from partitions.clients.tools.errors import Failed, Invalid
 
 if TYPE_CHECKING:
-    from partitions.client import Client
-    from partitions.tools.admin.topics import TierState
+    from partitions.clients.kafka import Client
+    from partitions.clients.tools.admin.topics import TierState
 
 LIST_COLUMNS = {
     "topic": "TOPIC",
@@ -92,8 +92,8 @@ def restore(
     partitions are still being copied after --wait. The brokers then continue, and the same command
     waits again.
     """
-    from partitions.tools.admin.configs import TOPIC, plain_value
-    from partitions.tools.admin.connecting import run
+    from partitions.clients.tools.admin.configs import TOPIC, plain_value
+    from partitions.clients.tools.admin.connecting import run
 
     if lists:
         run(target, show_list, source, output)
@@ -107,8 +107,8 @@ def restore(
 
 async def show_list(client: Client, name: str | None, output: str) -> None:
     """Print the tiered topics in the object store, or only those called `name`."""
-    from partitions.storage.remote.folders import cluster_prefix
-    from partitions.tools.admin.tiering.stored import listed
+    from partitions.broker.storage.remote.folders import cluster_prefix
+    from partitions.clients.tools.admin.tiering.stored import listed
 
     own = cluster_prefix((await client.metadata([])).cluster_id or "")
     found = await listed(client, name)
@@ -141,9 +141,9 @@ async def bring_back(
 
     If `wait_s` is None, this is a dry run that changes nothing.
     """
-    from partitions.storage.remote.folders import cluster_prefix
-    from partitions.tools.admin.tiering import restoring, schema_ids, states, stored
-    from partitions.tools.admin.topic_partitions import require_not_hidden
+    from partitions.broker.storage.remote.folders import cluster_prefix
+    from partitions.clients.tools.admin.tiering import restoring, schema_ids, states, stored
+    from partitions.clients.tools.admin.topic_partitions import require_not_hidden
 
     # Once a restore has begun, the object store has a second topic of this name, so the name alone
     # is ambiguous. A repeated command therefore takes the source's folder from the restore in

@@ -20,10 +20,10 @@ from cli.shared_options import (
     wait_option,
 )
 from cli.terminal.output import emit_rows, note
-from partitions.tools.errors import ClusterUnavailable, Failed, Invalid, TimedOut
+from partitions.clients.tools.errors import ClusterUnavailable, Failed, Invalid, TimedOut
 
 if TYPE_CHECKING:
-    from partitions.client import Client
+    from partitions.clients.kafka import Client
 
 COLUMNS = {
     "topic": "TOPIC",
@@ -69,7 +69,7 @@ def resume(
     Exits with 1, even in a dry run, if a partition has no leader that responds, or the cluster is
     not the owner. Exits with 4 if a partition is still stopped after --wait.
     """
-    from partitions.tools.admin.connecting import run
+    from partitions.clients.tools.admin.connecting import run
 
     if not (dry_run or discard):
         raise Invalid(
@@ -87,7 +87,7 @@ async def end_stops(
     If `wait_s` is None, this is a dry run that only prints them.
     """
     from metadata.input.text import hint
-    from partitions.tools.admin.tiering import stops
+    from partitions.clients.tools.admin.tiering import stops
 
     found, unknown = await stops.stopped(client, name, partitions)
     if refusals := [each.reason for each in found.values() if not each.id]:

@@ -7,11 +7,11 @@ from collections.abc import Iterator
 from cli.offline.dump import segments
 from cli.offline.dump.lines import DumpLine
 from cli.offline.dump.readonly import ReadOnlyFile, ReadOnlyFileSystem
-from partitions.coordinators.runtime.state import RecordCodec
-from partitions.storage.compaction.index import decode_index, index_name
-from partitions.storage.compaction.job import CompactedSegment
-from partitions.storage.compaction.names import generation_of
-from partitions.storage.snapshot_manifest import MANIFEST_NAME, decode_manifest
+from partitions.broker.coordinators.runtime.state import RecordCodec
+from partitions.broker.storage.compaction.index import decode_index, index_name
+from partitions.broker.storage.compaction.job import CompactedSegment
+from partitions.broker.storage.compaction.names import generation_of
+from partitions.broker.storage.snapshot_manifest import MANIFEST_NAME, decode_manifest
 from raftlog.errors import CorruptLog
 
 

@@ -12,11 +12,11 @@ from cli.offline.dump.lines import DumpLine, plain
 from cli.offline.dump.readonly import ReadOnlyFile, ReadOnlyFileSystem
 from cli.offline.dump.records import SCHEMAS
 from cli.offline.dump.trust import EVERYTHING, RecoveredState, Root
-from metadata.quorum.groups import STATE_DIRECTORIES, STORE_GROUP
-from partitions.coordinators.runtime.state import RecordCodec
-from partitions.storage.compaction.names import generation_of
-from partitions.storage.remote.tier import NO_TIER, Tier
-from partitions.storage.snapshot_manifest import (
+from metadata.cluster.quorum.groups import STATE_DIRECTORIES, STORE_GROUP
+from partitions.broker.coordinators.runtime.state import RecordCodec
+from partitions.broker.storage.compaction.names import generation_of
+from partitions.broker.storage.remote.tier import NO_TIER, Tier
+from partitions.broker.storage.snapshot_manifest import (
     FORMER_NAME,
     MANIFEST_BYTES_MAX,
     MANIFEST_NAME,
@@ -25,9 +25,9 @@ from partitions.storage.snapshot_manifest import (
     decode_recent,
     decode_states,
 )
-from partitions.storage.states.log_states import StatesSnapshot
-from partitions.storage.tables.catalog import CATALOG_NAME
-from partitions.tools.admin.topic_partitions import PartitionSelection
+from partitions.broker.storage.states.log_states import StatesSnapshot
+from partitions.broker.storage.tables.catalog import CATALOG_NAME
+from partitions.clients.tools.admin.topic_partitions import PartitionSelection
 from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.properties import FILE_NAME, read_properties
 from raftlog.disk.segments import SUFFIX as ENTRIES

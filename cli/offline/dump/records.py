@@ -8,14 +8,18 @@ from types import MappingProxyType
 from typing import Any
 
 from cli.offline.dump.lines import DumpLine, content, plain
-from partitions.coordinators.groups import records as groups
-from partitions.coordinators.groups.share import state_records as share_groups
-from partitions.coordinators.runtime.state import BadRecord, RecordCodec
-from partitions.coordinators.transactions import records as transactions
-from partitions.errors import KafkaError
-from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
-from partitions.records import Record, iter_records, parse_end_txn_marker
-from partitions.records.header import BatchHeader
+from partitions.broker.coordinators.groups import records as groups
+from partitions.broker.coordinators.groups.share import state_records as share_groups
+from partitions.broker.coordinators.runtime.state import BadRecord, RecordCodec
+from partitions.broker.coordinators.transactions import records as transactions
+from partitions.protocol.errors import KafkaError
+from partitions.protocol.internal_topics import (
+    CONSUMER_OFFSETS,
+    SHARE_GROUP_STATE,
+    TRANSACTION_STATE,
+)
+from partitions.protocol.records import Record, iter_records, parse_end_txn_marker
+from partitions.protocol.records.header import BatchHeader
 
 SCHEMAS: Mapping[str, RecordCodec] = MappingProxyType(
     {

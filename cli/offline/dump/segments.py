@@ -9,15 +9,15 @@ from typing import Any
 from cli.offline.dump.lines import DumpLine, plain
 from cli.offline.dump.readonly import ReadOnlyFile
 from cli.offline.dump.records import marker_lines, record_lines, time_text
-from partitions.coordinators.runtime.state import RecordCodec
-from partitions.records import Codec, crc_matches, parse_header
-from partitions.records.header import HEADER_BYTES, LENGTH_PREFIX_BYTES, MAGIC, BatchHeader
-from partitions.storage import sidecar
-from partitions.storage.offset_index import POINT_BYTES
-from partitions.storage.remote.tier import Uploaded
-from partitions.storage.states.controls import StateControl, decode_control
-from partitions.storage.tables import catalog
-from partitions.storage.tables.pages import PAGE
+from partitions.broker.coordinators.runtime.state import RecordCodec
+from partitions.broker.storage import sidecar
+from partitions.broker.storage.offset_index import POINT_BYTES
+from partitions.broker.storage.remote.tier import Uploaded
+from partitions.broker.storage.states.controls import StateControl, decode_control
+from partitions.broker.storage.tables import catalog
+from partitions.broker.storage.tables.pages import PAGE
+from partitions.protocol.records import Codec, crc_matches, parse_header
+from partitions.protocol.records.header import HEADER_BYTES, LENGTH_PREFIX_BYTES, MAGIC, BatchHeader
 from raftlog.core.membership import decode_configuration
 from raftlog.errors import CorruptLog
 from raftlog.types import EntryKind

@@ -14,10 +14,10 @@ from typing import NamedTuple
 
 from cli.offline.dump.lines import DumpLine
 from cli.offline.dump.readonly import ReadOnlyFileSystem
-from metadata.quorum.groups import STATE_DIRECTORIES
-from partitions.replicas.creation import Creation
-from partitions.storage.snapshot_manifest import MANIFEST_NAME, decode_manifest
-from partitions.storage.syncing import decode_detail
+from metadata.cluster.quorum.groups import STATE_DIRECTORIES
+from partitions.broker.replicas.creation import Creation
+from partitions.broker.storage.snapshot_manifest import MANIFEST_NAME, decode_manifest
+from partitions.broker.storage.syncing import decode_detail
 from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.properties import FILE_NAME
 from raftlog.errors import CorruptLog, DiskFailed

@@ -13,8 +13,8 @@ from cli.offline.dump.readonly import ReadOnlyFile
 from cli.offline.dump.segments import facts_of
 from metadata.cluster.codec import decode_entry
 from metadata.cluster.errors import RecordError
-from metadata.quorum.groups import STORE_GROUP
-from partitions.records.header import HEADER_BYTES, parse_header
+from metadata.cluster.quorum.groups import STORE_GROUP
+from partitions.protocol.records.header import HEADER_BYTES, parse_header
 from raftlog.types import METADATA_GROUP, EntryKind
 from raftlog.wal.format import (
     FLAG_LOST,

@@ -13,8 +13,7 @@ from cli.servers.console.cache import Cache
 from cli.servers.console.elections import Elections
 from cli.servers.console.health import HealthWatch
 from cli.servers.web.logins import WebUser
-from partitions import wire
-from partitions.client import (
+from partitions.clients.kafka import (
     NO_RETRY,
     Address,
     Client,
@@ -23,8 +22,9 @@ from partitions.client import (
     Network,
     RetryPolicy,
 )
-from partitions.tools.admin.broker_views import ASK_S, BrokerView
-from partitions.tools.target import Target, step_s
+from partitions.clients.tools.admin.broker_views import ASK_S, BrokerView
+from partitions.clients.tools.target import Target, step_s
+from partitions.protocol import wire
 
 T = TypeVar("T")
 R = TypeVar("R", bound=wire.Response)

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 
 from cli.servers.console.health import DOWN, Health
 from metadata.input.text import shell_word
-from partitions.tools.admin.connecting import told
-from partitions.tools.admin.health import DEGRADED, OK, UNAVAILABLE, ClusterStatus
-from partitions.tools.words import counted, sentence
+from partitions.clients.tools.admin.connecting import told
+from partitions.clients.tools.admin.health import DEGRADED, OK, UNAVAILABLE, ClusterStatus
+from partitions.clients.tools.words import counted, sentence
 
 TITLES = {OK: "Healthy", DEGRADED: "Degraded", UNAVAILABLE: "Partly unavailable", DOWN: "Down"}
 

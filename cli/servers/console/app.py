@@ -24,10 +24,9 @@ from cli.servers.console.site import Site
 from cli.servers.console.views import table
 from cli.servers.console.visit import Visit
 from cli.servers.web.logins import LoginRefused
-from partitions.client import ClientError
-from partitions.errors import ErrorCode
-from partitions.tools.admin.connecting import failure, told
-from partitions.tools.errors import (
+from partitions.clients.kafka import ClientError
+from partitions.clients.tools.admin.connecting import failure, told
+from partitions.clients.tools.errors import (
     AuthenticationFailed,
     ClusterUnavailable,
     Denied,
@@ -36,7 +35,8 @@ from partitions.tools.errors import (
     TimedOut,
     Unreachable,
 )
-from partitions.tools.words import sentence
+from partitions.clients.tools.words import sentence
+from partitions.protocol.errors import ErrorCode
 
 LIVE: Final = "x-live"
 """A page sends this header when it polls for updates. Polling does not keep a session alive."""

@@ -17,12 +17,12 @@ import trio
 
 from cli.servers.console.cache import FRESH_S
 from metadata.cluster.acls import AclOperation
-from partitions import wire
-from partitions.client import Address, Client, ClientError, FailureStage
-from partitions.errors import ErrorCode
-from partitions.tools.admin import broker_views, cluster_description, health
-from partitions.tools.admin.broker_views import BrokerView
-from partitions.tools.admin.health import BrokerStatus, ClusterStatus
+from partitions.clients.kafka import Address, Client, ClientError, FailureStage
+from partitions.clients.tools.admin import broker_views, cluster_description, health
+from partitions.clients.tools.admin.broker_views import BrokerView
+from partitions.clients.tools.admin.health import BrokerStatus, ClusterStatus
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
 
 Partition = wire.metadata.MetadataResponsePartition
 
@@ -32,7 +32,7 @@ SLOW_S: Final = 1.5
 ADDRESSES_MAX: Final = 1000
 DOWN: Final = "down"
 """The console reports the cluster's health with this word when no broker responds. The other words,
-such as "degraded", are defined in `partitions.tools.admin.health`."""
+such as "degraded", are defined in `partitions.clients.tools.admin.health`."""
 
 
 @dataclass(frozen=True)

@@ -17,7 +17,7 @@ from cli.servers.console.sessions import BrowserSession, secret
 from cli.servers.console.site import Site
 from cli.servers.console.visit import Visit
 from cli.servers.web.logins import TOKENS, LoginRefused, WebUser
-from partitions.client import ClientError
+from partitions.clients.kafka import ClientError
 
 routes = ConsoleRoutes()
 _OWN_PAGE = re.compile(r"/(?![/\\])[!-~]*")

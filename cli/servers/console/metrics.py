@@ -16,10 +16,10 @@ import trio
 
 from cli.servers.console import history
 from cli.servers.console.history import MetricHistory
-from partitions.client import Address, Client, Network, configs
-from partitions.ops import names
-from partitions.tools.admin import broker_metrics
-from partitions.tools.admin_port import address_of
+from partitions.broker.ops import names
+from partitions.clients.kafka import Address, Client, Network, configs
+from partitions.clients.tools.admin import broker_metrics
+from partitions.clients.tools.admin_port import address_of
 from raftlog.addresses import is_loopback
 from raftlog.host.threads import in_thread
 from raftlog.metrics.parsing import MetricSample, families

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Final, NamedTuple
 
-from partitions.tools import words
+from partitions.clients.tools import words
 
 WIDTH, HEIGHT = 600, 100
 """In SVG units. The page stretches the plot to fit."""

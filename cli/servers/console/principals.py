@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from partitions.client import ANY, Client, ClientError
-from partitions.wire import create_delegation_token as schema
+from partitions.clients.kafka import ANY, Client, ClientError
+from partitions.protocol.wire import create_delegation_token as schema
 
 
 async def principal_of(client: Client) -> str:

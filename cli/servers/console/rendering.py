@@ -14,7 +14,7 @@ import msgspec
 from cli.servers.console import advice, plots
 from cli.servers.console.routes import Data, url
 from cli.servers.console.visit import Visit
-from partitions.tools import words
+from partitions.clients.tools import words
 from raftlog import __version__
 
 FOLDER: Final = Path(__file__).parent

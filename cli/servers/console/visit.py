@@ -25,12 +25,12 @@ from cli.servers.console.sessions import BrowserSession
 from cli.servers.console.site import Site
 from cli.servers.web.logins import WebUser
 from metadata.cluster.acls import AclOperation
-from partitions import wire
-from partitions.client import ANY, Client, ClientError, RetryPolicy
-from partitions.errors import ErrorCode
-from partitions.tools.admin import cluster_description
-from partitions.tools.admin.broker_metrics import TOKEN_VARIABLE
-from partitions.tools.target import Target
+from partitions.clients.kafka import ANY, Client, ClientError, RetryPolicy
+from partitions.clients.tools.admin import cluster_description
+from partitions.clients.tools.admin.broker_metrics import TOKEN_VARIABLE
+from partitions.clients.tools.target import Target
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
 from raftlog.metrics.parsing import MetricSample
 
 T = TypeVar("T")

@@ -1,4 +1,4 @@
-"""Serves `partitions.registry` through the REST API of Confluent's Schema Registry.
+"""Serves `partitions.clients.registry` through the REST API of Confluent's Schema Registry.
 
 `app` authenticates and routes a request, and formats errors. `schemas`, `subjects` and `settings`
 have one function for each route, which gets a `RegistryCall` (`calls`) and returns what becomes

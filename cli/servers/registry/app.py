@@ -15,10 +15,10 @@ from cli.servers.registry.calls import RegistryCall, Route, Verbatim, context_na
 from cli.servers.registry.permissions import SubjectPermissions
 from cli.servers.web.logins import LoginRefused, Logins
 from cli.servers.web.server import Message, Receive, Send
-from partitions.client import ClientError
-from partitions.registry.codes import Code, RegistryRefusal
-from partitions.registry.reader import explained
-from partitions.registry.registry import RegistryInstance
+from partitions.clients.kafka import ClientError
+from partitions.clients.registry.codes import Code, RegistryRefusal
+from partitions.clients.registry.reader import explained
+from partitions.clients.registry.registry import RegistryInstance
 
 MEDIA_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 BODY_BYTES_MAX: Final = 4 * 1024 * 1024

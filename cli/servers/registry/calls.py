@@ -15,13 +15,13 @@ import trio
 
 from cli.servers.registry.permissions import RequiredOperations, SubjectPermissions
 from cli.servers.web.logins import WebUser
-from partitions.client import ClientError
-from partitions.registry import names
-from partitions.registry.changes import LATEST
-from partitions.registry.codes import Code, RegistryRefusal
-from partitions.registry.records import NUMBER_MAX, SchemaValue
-from partitions.registry.registry import RegistryInstance
-from partitions.registry.state import RegistryState, StoredSchema, SubjectVersion
+from partitions.clients.kafka import ClientError
+from partitions.clients.registry.changes import LATEST
+from partitions.clients.registry.codes import Code, RegistryRefusal
+from partitions.clients.registry.registry import RegistryInstance
+from partitions.protocol.schemas import names
+from partitions.protocol.schemas.records import NUMBER_MAX, SchemaValue
+from partitions.protocol.schemas.state import RegistryState, StoredSchema, SubjectVersion
 
 T = TypeVar("T")
 Route = Callable[..., Awaitable[object]]

@@ -18,11 +18,11 @@ import trio
 
 from cli.servers.web.logins import WebUser
 from metadata.cluster.decisions.topics import name_fault
-from partitions import wire
-from partitions.client import ANY, ClientError
-from partitions.registry import names
-from partitions.registry.codes import Code, RegistryRefusal
-from partitions.registry.reader import SILENCE_S
+from partitions.clients.kafka import ANY, ClientError
+from partitions.clients.registry.codes import Code, RegistryRefusal
+from partitions.clients.registry.reader import SILENCE_S
+from partitions.protocol import wire
+from partitions.protocol.schemas import names
 
 KEPT_S: Final = 5.0
 """The schema registry caches a user's topic permissions for this many seconds. While no broker

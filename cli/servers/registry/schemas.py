@@ -17,9 +17,10 @@ from cli.servers.registry.calls import (
     content,
     number,
 )
-from partitions.registry import formats, names
-from partitions.registry.codes import Code, RegistryRefusal
-from partitions.registry.state import RegistryState, StoredSchema, SubjectVersion
+from partitions.clients.registry import formats
+from partitions.clients.registry.codes import Code, RegistryRefusal
+from partitions.protocol.schemas import names
+from partitions.protocol.schemas.state import RegistryState, StoredSchema, SubjectVersion
 
 SCHEMAS_MAX: Final = 1000
 """One response has at most this many schemas, as in Confluent's registry."""

@@ -14,17 +14,17 @@ from cli.servers.registry import app
 from cli.servers.web import server
 from cli.servers.web.logins import Logins
 from cli.servers.web.running import Port
-from partitions.client import TRANSIENT, ClientError, RetryPolicy
-from partitions.errors import ErrorCode
-from partitions.registry import repairs
-from partitions.registry import topic as own_topic
-from partitions.registry.codes import NOT_CHANGED, Code, RegistryRefusal
-from partitions.registry.reader import RegistryReader, explained
-from partitions.registry.registry import TIMEOUT_S, RegistryInstance
-from partitions.registry.state import RegistryState
-from partitions.registry.writer import RegistryWriter
-from partitions.tools.admin.connecting import failure
-from partitions.tools.errors import Failed
+from partitions.clients.kafka import TRANSIENT, ClientError, RetryPolicy
+from partitions.clients.registry import repairs
+from partitions.clients.registry import topic as own_topic
+from partitions.clients.registry.codes import NOT_CHANGED, Code, RegistryRefusal
+from partitions.clients.registry.reader import RegistryReader, explained
+from partitions.clients.registry.registry import TIMEOUT_S, RegistryInstance
+from partitions.clients.registry.writer import RegistryWriter
+from partitions.clients.tools.admin.connecting import failure
+from partitions.clients.tools.errors import Failed
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.schemas.state import RegistryState
 from raftlog.host.faults import keep_running
 from raftlog.logs import get_logger
 
@@ -52,7 +52,7 @@ _AT_THE_START: Final = TRANSIENT | {
 
 
 class TrioHost:
-    """A `partitions.registry.registry.Host` with trio's locks and threads."""
+    """A `partitions.clients.registry.registry.Host` with trio's locks and threads."""
 
     def __init__(self) -> None:
         self._limiters = {kind: trio.CapacityLimiter(THREADS) for kind in (False, True)}

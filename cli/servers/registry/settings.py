@@ -15,10 +15,11 @@ from cli.servers.registry.calls import (
     unsupported,
 )
 from cli.servers.registry.permissions import RequiredOperations
-from partitions.registry import changes, formats, names
-from partitions.registry.codes import Code, RegistryRefusal
-from partitions.registry.records import Config
-from partitions.registry.registry import UNSUPPORTED_SETTINGS
+from partitions.clients.registry import changes, formats
+from partitions.clients.registry.codes import Code, RegistryRefusal
+from partitions.clients.registry.registry import UNSUPPORTED_SETTINGS
+from partitions.protocol.schemas import names
+from partitions.protocol.schemas.records import Config
 from raftlog import __version__
 
 _LEVEL: Final = "compatibilityLevel"

@@ -17,12 +17,13 @@ from cli.servers.registry.calls import (
     version_number,
 )
 from cli.servers.registry.permissions import RequiredOperations
-from partitions.registry import changes, formats, names
-from partitions.registry.checks import SchemaDraft, too_many_references
-from partitions.registry.codes import Code, RegistryRefusal
-from partitions.registry.formats.limits import REFERENCES_MAX
-from partitions.registry.records import NUMBER_MAX, Metadata, SchemaReference
-from partitions.registry.state import SubjectVersion
+from partitions.clients.registry import changes, formats
+from partitions.clients.registry.checks import SchemaDraft, too_many_references
+from partitions.clients.registry.codes import Code, RegistryRefusal
+from partitions.clients.registry.formats.limits import REFERENCES_MAX
+from partitions.protocol.schemas import names
+from partitions.protocol.schemas.records import NUMBER_MAX, Metadata, SchemaReference
+from partitions.protocol.schemas.state import SubjectVersion
 
 routes = RegistryRoutes()
 

@@ -11,9 +11,9 @@ from typing import Final
 
 from cli.servers.web.listener import WebListener
 from metadata.input.files import PASSWORDS, read_text
-from partitions.tools.client_settings import registries
-from partitions.tools.errors import Invalid
-from partitions.tools.target import CERTIFICATE_SETTINGS, Target
+from partitions.clients.tools.client_settings import registries
+from partitions.clients.tools.errors import Invalid
+from partitions.clients.tools.target import CERTIFICATE_SETTINGS, Target
 
 _TOKEN: Final = re.compile(r"[!-~]{16,256}")
 

@@ -18,13 +18,13 @@ from typing import Final
 
 import trio
 
-from partitions.client import NO_RETRY, Client, ClientError, Network
-from partitions.client.security import Authenticator, Security
-from partitions.client.security.authentication import Bearer, Password
-from partitions.client.trio_sockets import TrioSockets
-from partitions.tools.admin import connecting
-from partitions.tools.errors import Invalid
-from partitions.tools.target import Target, step_s
+from partitions.clients.kafka import NO_RETRY, Client, ClientError, Network
+from partitions.clients.kafka.security import Authenticator, Security
+from partitions.clients.kafka.security.authentication import Bearer, Password
+from partitions.clients.kafka.trio_sockets import TrioSockets
+from partitions.clients.tools.admin import connecting
+from partitions.clients.tools.errors import Invalid
+from partitions.clients.tools.target import Target, step_s
 
 CHECKED_S: Final = 60.0
 GREETING_S: Final = 3.0

@@ -16,7 +16,7 @@ import trio
 from cli import parent_exit
 from cli.servers.web.listener import WebListener
 from metadata.input.certificates import read_pem
-from partitions.tools.errors import Failed, Invalid, PreconditionFailed
+from partitions.clients.tools.errors import Failed, Invalid, PreconditionFailed
 from raftlog.addresses import Address, is_loopback
 from raftlog.boundary import Boundary
 from raftlog.errors import Misconfigured

@@ -9,17 +9,17 @@ from functools import partial
 
 from jepsen.simulated.swarm import copied_state
 from jepsen.simulated.swarm.copying import CLOCK_ERRORS_MS, READ, Copying, Work
-from partitions.client import imports
-from partitions.copy.backup import pruning, verification
-from partitions.copy.backup.encryption import Passphrase
-from partitions.copy.backup.planned_points import RestoreSelection
-from partitions.copy.backup.repository import Repository
-from partitions.copy.backup.restore import BackupRestore, RestoreOptions
-from partitions.copy.backup.target import BackupTarget
-from partitions.copy.backup.writer import BackupWriter, cluster_id_of
-from partitions.copy.cluster.source import ClusterSource
-from partitions.copy.copier import DELETED_KEYS
-from partitions.copy.model import CopyFaultKind, Exists
+from partitions.clients.copy.backup import pruning, verification
+from partitions.clients.copy.backup.encryption import Passphrase
+from partitions.clients.copy.backup.planned_points import RestoreSelection
+from partitions.clients.copy.backup.repository import Repository
+from partitions.clients.copy.backup.restore import BackupRestore, RestoreOptions
+from partitions.clients.copy.backup.target import BackupTarget
+from partitions.clients.copy.backup.writer import BackupWriter, cluster_id_of
+from partitions.clients.copy.cluster.source import ClusterSource
+from partitions.clients.copy.copier import DELETED_KEYS
+from partitions.clients.copy.model import CopyFaultKind, Exists
+from partitions.clients.kafka import imports
 from partitions.testing.command import SimCommand
 from partitions.testing.copies import Violation
 

@@ -12,17 +12,17 @@ from jepsen.simulated.mistakes import until
 from jepsen.simulated.operator import LEADER_RATE, RATES
 from jepsen.simulated.swarm.findings import Findings
 from metadata.cluster.image import MetadataImage
-from partitions.client import ClientError, configs
-from partitions.copy.model import CopyError
+from partitions.clients.copy.model import CopyError
+from partitions.clients.kafka import ClientError, configs
+from partitions.clients.tools import errors
+from partitions.clients.tools.admin import broker_views, health
+from partitions.clients.tools.admin.queues.lookup import ShareQueue
+from partitions.clients.tools.admin.queues.replay import Replay
+from partitions.clients.tools.admin.reassignments import moving, pending_operations
 from partitions.testing.cluster import SimCluster
 from partitions.testing.command import Killed, SimCommand
 from partitions.testing.copies import SETTLE_US, Violation, settle
 from partitions.testing.network import US
-from partitions.tools import errors
-from partitions.tools.admin import broker_views, health
-from partitions.tools.admin.queues.lookup import ShareQueue
-from partitions.tools.admin.queues.replay import Replay
-from partitions.tools.admin.reassignments import moving, pending_operations
 
 T = TypeVar("T")
 _FAILURES: Final = (

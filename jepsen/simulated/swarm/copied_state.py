@@ -15,11 +15,11 @@ from jepsen.simulated.swarm.commands import newest_image
 from jepsen.simulated.swarm.delay_topics import waiting_in
 from jepsen.simulated.swarm.findings import Findings
 from metadata.cluster.acls import AclOperation, AclResourceType
-from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
-from partitions import wire
-from partitions.client import CONTROLLER, Client, ClientError, delays, users
-from partitions.copy.cluster import describing
-from partitions.records import Record, build_batch
+from metadata.cluster.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
+from partitions.clients.copy.cluster import describing
+from partitions.clients.kafka import CONTROLLER, Client, ClientError, delays, users
+from partitions.protocol import wire
+from partitions.protocol.records import Record, build_batch
 from partitions.testing.cluster import SimCluster
 
 SETTINGS: Final = {

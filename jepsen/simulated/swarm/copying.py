@@ -18,12 +18,12 @@ from jepsen.simulated.swarm import copied_state, promoted_side
 from jepsen.simulated.swarm.commands import attempt, newest_image
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.ledgers import read_whole
-from partitions.client import TopicPartition, imports, offsets
-from partitions.client.groups import progress
-from partitions.copy.mirror.following import Mirror
-from partitions.copy.mirror.promotion import Promotion
-from partitions.copy.model import TopicSelection
-from partitions.records import Record, build_batch
+from partitions.clients.copy.mirror.following import Mirror
+from partitions.clients.copy.mirror.promotion import Promotion
+from partitions.clients.copy.model import TopicSelection
+from partitions.clients.kafka import TopicPartition, imports, offsets
+from partitions.clients.kafka.groups import progress
+from partitions.protocol.records import Record, build_batch
 from partitions.testing.command import SimCommand
 from partitions.testing.copies import Violation
 from partitions.testing.network import BREAK_CHANCES

@@ -10,11 +10,17 @@ from typing import Final
 
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.swarm.findings import Findings
-from partitions.client import ClientError, configs, delays
-from partitions.delays.replicas import DelayPartition
-from partitions.errors import ErrorCode, KafkaError
-from partitions.records import Record, build_batch, iter_records, parse_header, split_batches
-from partitions.replicas.replica import PartitionReplica
+from partitions.broker.delays.replicas import DelayPartition
+from partitions.broker.replicas.replica import PartitionReplica
+from partitions.clients.kafka import ClientError, configs, delays
+from partitions.protocol.errors import ErrorCode, KafkaError
+from partitions.protocol.records import (
+    Record,
+    build_batch,
+    iter_records,
+    parse_header,
+    split_batches,
+)
 from partitions.testing.broker import SimBroker
 from partitions.testing.client import SimClient
 from partitions.testing.cluster import SimCluster

@@ -10,13 +10,19 @@ from typing import Final, NamedTuple
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.lone_faults import TOPIC, produce
-from partitions import wire
-from partitions.client import ClientError, CoordinatorDestination, TopicPartition, configs, offsets
-from partitions.client.groups import descriptions, resets
-from partitions.client.groups.share_consumer import ACCEPT, ShareConsumer
-from partitions.errors import ErrorCode
-from partitions.internal_topics import CONSUMER_OFFSETS
-from partitions.records import Record, build_batch
+from partitions.clients.kafka import (
+    ClientError,
+    CoordinatorDestination,
+    TopicPartition,
+    configs,
+    offsets,
+)
+from partitions.clients.kafka.groups import descriptions, resets
+from partitions.clients.kafka.groups.share_consumer import ACCEPT, ShareConsumer
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.internal_topics import CONSUMER_OFFSETS
+from partitions.protocol.records import Record, build_batch
 from partitions.testing.broker import SimBroker
 from partitions.testing.cluster import SimCluster
 from partitions.testing.command import SimCommand

@@ -15,8 +15,8 @@ from jepsen.simulated.mistakes import until
 from jepsen.simulated.swarm.commands import newest_image
 from jepsen.simulated.swarm.findings import Findings
 from metadata.cluster.image import Partition
-from partitions.client import ClientError
-from partitions.records import Record, build_batch
+from partitions.clients.kafka import ClientError
+from partitions.protocol.records import Record, build_batch
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import Violation, check_copies, settle
 from partitions.testing.network import US

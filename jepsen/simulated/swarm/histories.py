@@ -16,11 +16,11 @@ from jepsen.simulated.mistakes import until
 from jepsen.simulated.starts import any_call
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.old_groups import OldGroups
-from partitions.api.transactions import end_txn
-from partitions.broker.rewound import START_AGAIN
-from partitions.client import ClientError
-from partitions.records import Record, build_batch
-from partitions.recover import examine, restoring
+from partitions.broker.api.transactions import end_txn
+from partitions.broker.assembly.rewound import START_AGAIN
+from partitions.broker.recover import examine, restoring
+from partitions.clients.kafka import ClientError
+from partitions.protocol.records import Record, build_batch
 from partitions.testing.broker import SimBroker
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import (

@@ -10,9 +10,9 @@ from typing import Final, NamedTuple
 
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.swarm.findings import Findings
-from partitions.replicas.replica import PartitionReplica
-from partitions.storage import sidecar
-from partitions.storage.tables.pages import salvage
+from partitions.broker.replicas.replica import PartitionReplica
+from partitions.broker.storage import sidecar
+from partitions.broker.storage.tables.pages import salvage
 from partitions.testing.broker import SimBroker
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import SETTLE_US

@@ -22,12 +22,12 @@ from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.draw import FEATURES
 from jepsen.simulated.swarm.delay_topics import SIZE_LIMIT, DelayTopicKeeper, waiting_in
 from jepsen.simulated.swarm.findings import Findings
-from metadata.settings.delays import DELAY_TARGET
-from partitions.client import ClientError, delays
-from partitions.errors import ErrorCode
-from partitions.records import Codec, Record, build_batch, split_batches
-from partitions.registry import records as registry_records
-from partitions.registry import topic as registry_topic
+from metadata.cluster.settings.delays import DELAY_TARGET
+from partitions.clients.kafka import ClientError, delays
+from partitions.clients.registry import topic as registry_topic
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Codec, Record, build_batch, split_batches
+from partitions.protocol.schemas import records as registry_records
 from partitions.testing.client import ProducerIdentity, SimClient
 from partitions.testing.copies import SETTLE_US, Violation
 from partitions.testing.network import US

@@ -18,8 +18,8 @@ from jepsen.simulated.draw import UNSYNCED_BYTES
 from jepsen.simulated.swarm.commands import complaints
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.indexes import rot_indexes
-from partitions.client import Client, ClientError
-from partitions.records import Record, build_batch
+from partitions.clients.kafka import Client, ClientError
+from partitions.protocol.records import Record, build_batch
 from partitions.testing.broker import SimBroker
 from partitions.testing.client import SimClient
 from partitions.testing.cluster import SimCluster

@@ -15,22 +15,26 @@ from typing import Final
 
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.swarm.ledgers import read_whole
-from metadata.settings.kinds import PartitionWriter
-from partitions.coordinators.groups import epochs
-from partitions.coordinators.groups import records as group_records
-from partitions.coordinators.groups.assigned.records import ConsumerKey, KeyKind
-from partitions.coordinators.groups.share import state_records
-from partitions.coordinators.groups.share.share_partition import DurableState
-from partitions.coordinators.groups.share.state_coordinators import name_of
-from partitions.coordinators.groups.share.state_records import ShareKey, ShareSnapshot
-from partitions.coordinators.runtime.coordinators import partition_for
-from partitions.coordinators.runtime.state import RecordCodec, StateChange
-from partitions.coordinators.transactions import records as transaction_records
-from partitions.coordinators.transactions.transaction import LAST_EPOCH
-from partitions.errors import KafkaError
-from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
-from partitions.records import Record, build_batch, parse_header
-from partitions.replicas.interface import AppendOutcome
+from metadata.cluster.settings.kinds import PartitionWriter
+from partitions.broker.coordinators.groups import epochs
+from partitions.broker.coordinators.groups import records as group_records
+from partitions.broker.coordinators.groups.assigned.records import ConsumerKey, KeyKind
+from partitions.broker.coordinators.groups.share import state_records
+from partitions.broker.coordinators.groups.share.share_partition import DurableState
+from partitions.broker.coordinators.groups.share.state_coordinators import name_of
+from partitions.broker.coordinators.groups.share.state_records import ShareKey, ShareSnapshot
+from partitions.broker.coordinators.runtime.coordinators import partition_for
+from partitions.broker.coordinators.runtime.state import RecordCodec, StateChange
+from partitions.broker.coordinators.transactions import records as transaction_records
+from partitions.broker.coordinators.transactions.transaction import LAST_EPOCH
+from partitions.broker.replicas.interface import AppendOutcome
+from partitions.protocol.errors import KafkaError
+from partitions.protocol.internal_topics import (
+    CONSUMER_OFFSETS,
+    SHARE_GROUP_STATE,
+    TRANSACTION_STATE,
+)
+from partitions.protocol.records import Record, build_batch, parse_header
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import SETTLE_US, Violation
 

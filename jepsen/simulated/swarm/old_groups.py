@@ -14,14 +14,20 @@ from typing import Any, Final
 from jepsen.clients.members import WorkloadGroup, WorkloadMember
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.old_age import Aging
-from partitions import wire
-from partitions.client import ClientError, CoordinatorDestination, TopicPartition, configs, offsets
-from partitions.client.groups import progress, resets, share_consumer
-from partitions.client.groups.descriptions import GroupProtocol
-from partitions.client.groups.share_consumer import ACCEPT, JOINS, LEAVES, ShareConsumer
-from partitions.coordinators.groups.share.state_records import ShareKey
-from partitions.errors import ErrorCode
-from partitions.records import Record, build_batch
+from partitions.broker.coordinators.groups.share.state_records import ShareKey
+from partitions.clients.kafka import (
+    ClientError,
+    CoordinatorDestination,
+    TopicPartition,
+    configs,
+    offsets,
+)
+from partitions.clients.kafka.groups import progress, resets, share_consumer
+from partitions.clients.kafka.groups.descriptions import GroupProtocol
+from partitions.clients.kafka.groups.share_consumer import ACCEPT, JOINS, LEAVES, ShareConsumer
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Record, build_batch
 from partitions.testing.cluster import SimCluster
 from partitions.testing.command import SimCommand
 from partitions.testing.copies import SETTLE_US, Violation

@@ -20,10 +20,10 @@ from metadata.cluster.acls import (
     AclResourceType,
     PatternType,
 )
-from partitions import wire
-from partitions.client import CONTROLLER, Client, TopicPartition, configs, users
-from partitions.client.groups import progress, resets
-from partitions.copy.cluster import describing
+from partitions.clients.copy.cluster import describing
+from partitions.clients.kafka import CONTROLLER, Client, TopicPartition, configs, users
+from partitions.clients.kafka.groups import progress, resets
+from partitions.protocol import wire
 from partitions.testing.client import SimClient
 from partitions.testing.reading import bounds
 

@@ -18,17 +18,17 @@ from jepsen.simulated.draw import DEAD_LETTER_TOPICS
 from jepsen.simulated.swarm import commands
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.ledgers import read_whole
-from partitions.client import ClientError, configs
-from partitions.client.groups import progress
-from partitions.client.groups.descriptions import GroupProtocol
-from partitions.client.groups.share_consumer import (
+from partitions.clients.kafka import ClientError, configs
+from partitions.clients.kafka.groups import progress
+from partitions.clients.kafka.groups.descriptions import GroupProtocol
+from partitions.clients.kafka.groups.share_consumer import (
     ACCEPT,
     REJECT,
     RELEASE,
     AcquiredRecord,
     ShareConsumer,
 )
-from partitions.records import Record, build_batch
+from partitions.protocol.records import Record, build_batch
 from partitions.testing.command import SimCommand
 from partitions.testing.copies import SETTLE_US, Violation
 from partitions.testing.reading import bounds

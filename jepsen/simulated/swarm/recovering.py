@@ -24,8 +24,8 @@ from jepsen.simulated.mistakes import until
 from jepsen.simulated.starts import any_call
 from jepsen.simulated.swarm.delay_topics import check_recovered_delay_topics
 from jepsen.simulated.swarm.findings import Findings
-from partitions import recover
-from partitions.recover.object_store import NO_BUCKET
+from partitions.broker import recover
+from partitions.broker.recover.object_store import NO_BUCKET
 from partitions.testing.broker import SimBroker
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import SETTLE_US, fingerprint

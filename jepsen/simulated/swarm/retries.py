@@ -14,8 +14,8 @@ from typing import Final
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.ledgers import read_whole
 from jepsen.simulated.swarm.lone_faults import FAILOVER_US, RETURN_US
-from partitions.client import ClientError
-from partitions.records import Record, build_batch
+from partitions.clients.kafka import ClientError
+from partitions.protocol.records import Record, build_batch
 from partitions.testing.broker import SimBroker
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import settle

@@ -51,8 +51,8 @@ from jepsen.simulated.swarm.tight_repair import TightRepair
 from jepsen.simulated.swarm.watches import RedundancyWatch, check_rest
 from jepsen.workloads import WORKLOADS, judging
 from metadata.cluster.feature_levels import LEVEL_FEATURE, LEVEL_MAX, TIERED_STORAGE
-from metadata.quorum import controller
-from partitions.client import ClientError
+from metadata.cluster.quorum import controller
+from partitions.clients.kafka import ClientError
 from partitions.testing.copies import SETTLE_US, Violation, settle
 from raftlog.testing import thresholds
 

@@ -15,8 +15,8 @@ from typing import Final, NamedTuple
 
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.lone_faults import PARTITIONS, TOPIC, produce
-from partitions.client import ClientError
-from partitions.health_causes import HealthCause
+from partitions.clients.kafka import ClientError
+from partitions.protocol.health_causes import HealthCause
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import settle
 from partitions.testing.network import US

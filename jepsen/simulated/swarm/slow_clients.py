@@ -6,9 +6,9 @@ from random import Random
 from typing import Final, NamedTuple
 
 from jepsen.simulated.swarm.findings import Findings
-from partitions import wire
-from partitions.client import ClientError, TopicPartition, records
-from partitions.records import Record, build_batch
+from partitions.clients.kafka import ClientError, TopicPartition, records
+from partitions.protocol import wire
+from partitions.protocol.records import Record, build_batch
 from partitions.testing.client_links import ClientLink
 from partitions.testing.cluster import SimCluster
 from partitions.testing.network import US

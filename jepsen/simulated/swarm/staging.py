@@ -16,10 +16,10 @@ from jepsen.simulated import tiering
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.swarm.commands import newest_image
 from jepsen.simulated.swarm.findings import Findings
-from partitions.client import ClientError, TopicPartition, configs
-from partitions.client import tiering as requests
-from partitions.client.configs import ConfigOwnerType
-from partitions.records import Record, build_batch
+from partitions.clients.kafka import ClientError, TopicPartition, configs
+from partitions.clients.kafka import tiering as requests
+from partitions.clients.kafka.configs import ConfigOwnerType
+from partitions.protocol.records import Record, build_batch
 from partitions.testing.client import SimClient
 from partitions.testing.clones import ClonedCluster
 from partitions.testing.cluster import SimCluster

@@ -11,10 +11,10 @@ from typing import Final
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.swarm.findings import Findings
 from metadata.cluster.feature_levels import STOP_RESERVATIONS
-from metadata.quorum.stop_reservations import RESERVED_US
-from partitions.broker.broker import Broker
-from partitions.broker.stop_permission import ask_to_stop
-from partitions.ops import stopping
+from metadata.cluster.quorum.stop_reservations import RESERVED_US
+from partitions.broker.assembly.broker import Broker
+from partitions.broker.assembly.stop_permission import ask_to_stop
+from partitions.broker.ops import stopping
 from partitions.testing.broker import SimBroker
 
 TICKET: Final = 1000

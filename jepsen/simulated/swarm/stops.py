@@ -13,8 +13,8 @@ from typing import Final
 
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.lone_faults import PARTITIONS, TOPIC, failed_writes
-from partitions.replicas.draining.slow_disk import SLOW_AFTER_US
-from partitions.replicas.redundancy import StopRisk
+from partitions.broker.replicas.draining.slow_disk import SLOW_AFTER_US
+from partitions.broker.replicas.redundancy import StopRisk
 from partitions.testing.broker import SimBroker
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import settle

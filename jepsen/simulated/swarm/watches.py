@@ -8,11 +8,11 @@ from typing import Final
 from unittest.mock import patch
 
 from metadata.cluster.image import ImageDelta, MetadataImage
+from partitions.broker.tiering.ownership import Ownership
 from partitions.testing.broker import SimBroker
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import Violation
 from partitions.testing.network import US
-from partitions.tiering.ownership import Ownership
 
 LOOK_US: Final = 50_000
 REST_US: Final = 3 * US // 2

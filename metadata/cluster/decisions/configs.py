@@ -30,14 +30,14 @@ from metadata.cluster.feature_levels import CONSUMER_GROUPS, require_level
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import ALL_BROKERS, BROKER_FILES
 from metadata.cluster.records import ConfigResource, ConfigResourceType, ConfigSet
-from metadata.settings.consistency import group_inconsistency
-from metadata.settings.definition import VALUE_CHARACTERS_MAX, ConfigDef, ConfigType
-from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
-from metadata.settings.effective import BrokerLayers
-from metadata.settings.errors import InvalidConfig
-from metadata.settings.groups.dead_letter_owner import OWNER
-from metadata.settings.retention import RETENTION_SETTINGS, deletes_more
-from metadata.settings.table import broker_definition, group_definition, topic_definition
+from metadata.cluster.settings.consistency import group_inconsistency
+from metadata.cluster.settings.definition import VALUE_CHARACTERS_MAX, ConfigDef, ConfigType
+from metadata.cluster.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
+from metadata.cluster.settings.effective import BrokerLayers
+from metadata.cluster.settings.errors import InvalidConfig
+from metadata.cluster.settings.groups.dead_letter_owner import OWNER
+from metadata.cluster.settings.retention import RETENTION_SETTINGS, deletes_more
+from metadata.cluster.settings.table import broker_definition, group_definition, topic_definition
 
 GROUP_CHARACTERS_MAX = 249
 GROUPS_MAX = 10_000

@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import DEAD_LETTER_OWNERS
 from metadata.cluster.image import MetadataImage
-from metadata.settings.consistency import DEAD_LETTERS
-from metadata.settings.groups.dead_letter_owner import COPIES, OWNER
+from metadata.cluster.settings.consistency import DEAD_LETTERS
+from metadata.cluster.settings.groups.dead_letter_owner import COPIES, OWNER
 
 
 def owner_after(

@@ -17,8 +17,8 @@ class Decision(NamedTuple, Generic[T]):
     """The controller's handling of one request: the records to write as one entry of the metadata
     log, and the result to return once that entry is committed.
 
-    Even without records, the result may rest on uncommitted metadata. `metadata.quorum.proposals`
-    determines when it is safe to return.
+    Even without records, the result may rest on uncommitted metadata.
+    `metadata.cluster.quorum.proposals` determines when it is safe to return.
     """
 
     records: tuple[Record, ...]

@@ -11,8 +11,8 @@ from typing import Final
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import BrokerRegistered
-from metadata.settings.brokers import DEFAULT_REPLICATION_FACTOR
-from metadata.settings.effective import BrokerLayers, broker_value
+from metadata.cluster.settings.brokers import DEFAULT_REPLICATION_FACTOR
+from metadata.cluster.settings.effective import BrokerLayers, broker_value
 from raftlog.addresses import split
 from raftlog.types import ReplicaId
 

@@ -11,10 +11,10 @@ from collections.abc import Mapping
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import DELAY_TOPIC_STATE, require_level
 from metadata.cluster.image import MetadataImage, Topic
-from metadata.settings.delays import DELAY_DEFAULT, DELAY_MAX, DELAY_TARGET, DELAY_TARGET_ID
-from metadata.settings.effective import BrokerLayers, topic_config
-from metadata.settings.kinds import DELAY_TOPIC, PartitionWriter, kind_of
-from metadata.settings.topics import IMPORT_SOURCE
+from metadata.cluster.settings.delays import DELAY_DEFAULT, DELAY_MAX, DELAY_TARGET, DELAY_TARGET_ID
+from metadata.cluster.settings.effective import BrokerLayers, topic_config
+from metadata.cluster.settings.kinds import DELAY_TOPIC, PartitionWriter, kind_of
+from metadata.cluster.settings.topics import IMPORT_SOURCE
 
 
 def target_of(image: MetadataImage, configs: Mapping[str, str]) -> Topic | None:

@@ -1,5 +1,5 @@
 """Checks that a topic's settings suit its kind (ordinary, delay or internal) and its state (such as
-being restored). `metadata.settings.kinds` has the rules."""
+being restored). `metadata.cluster.settings.kinds` has the rules."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from collections.abc import Mapping
 
 from metadata.cluster.decisions.tiering import is_tiered
 from metadata.cluster.errors import ErrorCode, MetadataError
-from metadata.settings import TOPIC_CONFIGS, BrokerLayers, topic_entries
-from metadata.settings.delays import DELAY_TARGET
-from metadata.settings.effective import broker_value
-from metadata.settings.groups.dead_letter_owner import OWNER
-from metadata.settings.kinds import KINDS, STATES, TopicKind, kind_of
-from metadata.settings.tiering import ENABLE
+from metadata.cluster.settings import TOPIC_CONFIGS, BrokerLayers, topic_entries
+from metadata.cluster.settings.delays import DELAY_TARGET
+from metadata.cluster.settings.effective import broker_value
+from metadata.cluster.settings.groups.dead_letter_owner import OWNER
+from metadata.cluster.settings.kinds import KINDS, STATES, TopicKind, kind_of
+from metadata.cluster.settings.tiering import ENABLE
 
 _POLICY = "cleanup.policy"
 

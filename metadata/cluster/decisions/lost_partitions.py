@@ -21,7 +21,7 @@ because clients ignore a leader epoch below one that they have seen.
 
 The jump is large because the lost replica's term is unknown, and forced recoveries may have raised
 it. It also shows consumer groups that their committed offsets refer to the lost log
-(`partitions.storage.histories`).
+(`partitions.broker.storage.histories`).
 """
 
 

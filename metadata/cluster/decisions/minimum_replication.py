@@ -7,9 +7,9 @@ topic that is already below the minimum may still move, and get more partitions 
 from __future__ import annotations
 
 from metadata.cluster.errors import ErrorCode, MetadataError
-from metadata.settings.brokers import MIN_REPLICATION_FACTOR
-from metadata.settings.effective import BrokerLayers, broker_value
-from metadata.settings.internal_topics import INTERNAL_TOPICS
+from metadata.cluster.settings.brokers import MIN_REPLICATION_FACTOR
+from metadata.cluster.settings.effective import BrokerLayers, broker_value
+from metadata.cluster.settings.internal_topics import INTERNAL_TOPICS
 
 
 def minimum_of(broker: BrokerLayers) -> int:

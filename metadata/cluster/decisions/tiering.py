@@ -10,8 +10,8 @@ from metadata.cluster.feature_levels import TIERED_STORAGE, TIERING_UPKEEP, requ
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import ALL_BROKERS
 from metadata.cluster.records import ConfigResource, ConfigResourceType, ConfigSet
-from metadata.settings import BrokerLayers, TopicConfig, topic_config, topic_entries
-from metadata.settings.tiering import (
+from metadata.cluster.settings import BrokerLayers, TopicConfig, topic_config, topic_entries
+from metadata.cluster.settings.tiering import (
     AS_RETENTION,
     ENABLE,
     MOVED_FROM,
@@ -23,7 +23,7 @@ from metadata.settings.tiering import (
     UPLOAD_AGE,
     URL,
 )
-from metadata.settings.tiering.url import plain_url
+from metadata.cluster.settings.tiering.url import plain_url
 
 OF_A_RESTORE = (RESTORE_FROM, RESTORE_OFFSETS, RESTORE_INTO)
 _OURS = frozenset([each.name for each in TIERING if not each.kafka])

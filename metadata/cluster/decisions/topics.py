@@ -47,16 +47,16 @@ from metadata.cluster.records import (
     TopicCreated,
     TopicDeleted,
 )
-from metadata.settings.brokers import MIN_REPLICATION_FACTOR
-from metadata.settings.consistency import topic_inconsistency
-from metadata.settings.definition import ConfigDef
-from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
-from metadata.settings.effective import BrokerLayers
-from metadata.settings.errors import InvalidConfig
-from metadata.settings.groups.dead_letter_owner import OWNER
-from metadata.settings.internal_topics import INTERNAL_TOPICS
-from metadata.settings.table import topic_definition
-from metadata.settings.topics import IMPORT_SOURCE, RETENTION_BASIS
+from metadata.cluster.settings.brokers import MIN_REPLICATION_FACTOR
+from metadata.cluster.settings.consistency import topic_inconsistency
+from metadata.cluster.settings.definition import ConfigDef
+from metadata.cluster.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
+from metadata.cluster.settings.effective import BrokerLayers
+from metadata.cluster.settings.errors import InvalidConfig
+from metadata.cluster.settings.groups.dead_letter_owner import OWNER
+from metadata.cluster.settings.internal_topics import INTERNAL_TOPICS
+from metadata.cluster.settings.table import topic_definition
+from metadata.cluster.settings.topics import IMPORT_SOURCE, RETENTION_BASIS
 
 NAME_CHARACTERS_MAX = 249
 """Kafka's limit: a partition's directory name, with number and suffix, must fit 255."""

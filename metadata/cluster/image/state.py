@@ -19,7 +19,7 @@ from metadata.cluster.records import (
     ScramCredential,
     StopReserved,
 )
-from metadata.settings.internal_topics import COMPACTED_TOPICS
+from metadata.cluster.settings.internal_topics import COMPACTED_TOPICS
 from raftlog.types import ZERO_POSITION, LogPosition, ReplicaId
 
 K = TypeVar("K")

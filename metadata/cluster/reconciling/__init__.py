@@ -1,8 +1,8 @@
 """Compares the wanted placement of replicas and votes with the actual one, and plans the next
 steps.
 
-Nothing here does I/O. `metadata.quorum.reconciler` collects the brokers' reports, and proposes the
-decisions.
+Nothing here does I/O. `metadata.cluster.quorum.reconciler` collects the brokers' reports, and
+proposes the decisions.
 
 - `situation` holds the input of a plan: the metadata, the reports and the settings.
 - `moves` plans the next reassignments, and finds out why others are stuck.

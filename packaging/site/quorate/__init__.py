@@ -40,8 +40,7 @@ __all__ = [
 ]
 
 if TYPE_CHECKING:
-    from partitions.testbroker import bad_day, kafka_broker
-    from partitions.tools.errors import (
+    from partitions.clients.tools.errors import (
         AuthenticationFailed,
         ClusterUnavailable,
         Denied,
@@ -52,8 +51,9 @@ if TYPE_CHECKING:
         TimedOut,
         Unreachable,
     )
-    from partitions.tools.tables.options import SampleTooSmall, UnreadableRecord
-    from partitions.tools.tables.read_table import read_table
+    from partitions.clients.tools.tables.options import SampleTooSmall, UnreadableRecord
+    from partitions.clients.tools.tables.read_table import read_table
+    from partitions.testbroker import bad_day, kafka_broker
     from quorate import store, suite, testbroker
     from raftlog import __version__
 else:

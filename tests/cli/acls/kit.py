@@ -20,8 +20,10 @@ from metadata.cluster.acls import (
     AclResourceType,
     PatternType,
 )
-from partitions import wire
-from partitions.client import (
+from partitions.broker.security import Principal
+from partitions.broker.security.audit import AuditLog
+from partitions.clients.copy.cluster import describing
+from partitions.clients.kafka import (
     Address,
     Client,
     CoordinatorDestination,
@@ -32,16 +34,14 @@ from partitions.client import (
     sockets,
     topics,
 )
-from partitions.client.groups import descriptions
-from partitions.copy.cluster import describing
-from partitions.records import Record, build_batch, parse_header
-from partitions.security import Principal
-from partitions.security.audit import AuditLog
+from partitions.clients.kafka.groups import descriptions
+from partitions.clients.tools.admin.configs import BROKER, GROUP, TOPIC
+from partitions.clients.tools.admin.queues.journal import REPLAY_GROUP
+from partitions.clients.tools.security import acls
+from partitions.protocol import wire
+from partitions.protocol.records import Record, build_batch, parse_header
 from partitions.testing import SimCluster
 from partitions.testing.serving import ServerConnection
-from partitions.tools.admin.configs import BROKER, GROUP, TOPIC
-from partitions.tools.admin.queues.journal import REPLAY_GROUP
-from partitions.tools.security import acls
 from raftlog import launcher
 from tests.cli.conftest import Result, Runner, send_commands_to
 from tests.live.cluster import STOP_S

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.settings.security import AUTHORIZER
-from partitions.broker.broker import Broker
+from metadata.cluster.settings.security import AUTHORIZER
+from partitions.broker.assembly.broker import Broker
 from tests.cli.acls.kit import SimSite
 from tests.mutants import caught
 

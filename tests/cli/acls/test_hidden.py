@@ -11,12 +11,12 @@ import pytest
 from cli.commands.queue import work
 from cli.records.missing_keys import MissingKeys
 from metadata.cluster.acls import AclPermission
-from partitions import wire
-from partitions.client import Client, ClientError
-from partitions.client.groups.share_consumer import ShareConsumer
-from partitions.errors import ErrorCode
-from partitions.internal_topics import CONSUMER_OFFSETS, TRANSACTION_STATE
-from partitions.tools.target import Target
+from partitions.clients.kafka import Client, ClientError
+from partitions.clients.kafka.groups.share_consumer import ShareConsumer
+from partitions.clients.tools.target import Target
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.internal_topics import CONSUMER_OFFSETS, TRANSACTION_STATE
 from tests.cli.acls.kit import SimSite, acl
 
 ALL_IDS = "DESCRIBE transactional-id:*"

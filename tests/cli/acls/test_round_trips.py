@@ -16,24 +16,24 @@ import pytest
 from cli.commands.queue import work as queue_work
 from cli.commands.queue.worker import QueueWorker
 from cli.debug_bundle import groups as bundled_groups
-from partitions.client import TopicPartition, offsets, records
-from partitions.client.groups.descriptions import GroupProtocol
-from partitions.client.groups.resets import set_offsets
-from partitions.client.groups.share_consumer import ACCEPT, ShareConsumer
-from partitions.copy.backup.planned_points import RestoreSelection
-from partitions.copy.backup.repository import Repository
-from partitions.copy.backup.restore import BackupRestore, RestoreOptions
-from partitions.copy.backup.target import BackupTarget
-from partitions.copy.backup.writer import BackupWriter, cluster_id_of
-from partitions.copy.cluster.source import ClusterSource
-from partitions.copy.mirror.following import Mirror
-from partitions.copy.mirror.promotion import Promotion
-from partitions.copy.mirror.status import status
-from partitions.copy.model import TopicSelection
+from partitions.clients.copy.backup.planned_points import RestoreSelection
+from partitions.clients.copy.backup.repository import Repository
+from partitions.clients.copy.backup.restore import BackupRestore, RestoreOptions
+from partitions.clients.copy.backup.target import BackupTarget
+from partitions.clients.copy.backup.writer import BackupWriter, cluster_id_of
+from partitions.clients.copy.cluster.source import ClusterSource
+from partitions.clients.copy.mirror.following import Mirror
+from partitions.clients.copy.mirror.promotion import Promotion
+from partitions.clients.copy.mirror.status import status
+from partitions.clients.copy.model import TopicSelection
+from partitions.clients.kafka import TopicPartition, offsets, records
+from partitions.clients.kafka.groups.descriptions import GroupProtocol
+from partitions.clients.kafka.groups.resets import set_offsets
+from partitions.clients.kafka.groups.share_consumer import ACCEPT, ShareConsumer
+from partitions.clients.tools.admin.queues.lookup import find_without_settings
 from partitions.testing.command import SimCommand
 from partitions.testing.network import SimNetwork
 from partitions.testing.object_store import MemoryBucket
-from partitions.tools.admin.queues.lookup import find_without_settings
 from tests.cli.acls.kit import SETTINGS, SimSite
 from tests.cli.acls.scenes import SCENES
 from tests.partitions.kit import batch_of
@@ -51,7 +51,9 @@ class SizedSite(SimSite):
     def __init__(self, quorate, monkeypatch, size, *more):
         super().__init__(quorate, monkeypatch, *more)
         self.size, self._networks = size, []
-        monkeypatch.setattr("partitions.tools.admin.connecting.network", lambda _: self.network())
+        monkeypatch.setattr(
+            "partitions.clients.tools.admin.connecting.network", lambda _: self.network()
+        )
         self.declare("base", "[topics.t{0}]\npartitions = 3\n[queues.q{0}]\npartitions = 1\n")
         self.declare("delays", '[rooms."delay.t{0}"]\ntarget = "t{0}"\n')
         self.admin("apply base", "apply delays", f"queue create wide -p {size}")

@@ -6,16 +6,16 @@ import pytest
 
 from metadata.cluster.acls import AclPermission
 from metadata.cluster.decisions.dead_letters import owner_after
-from partitions import wire
-from partitions.api.admin import dead_letter_permissions
-from partitions.api.framework import dead_letter_owners, delay_permissions
-from partitions.client import ClientError, CoordinatorDestination
-from partitions.client.groups.share_consumer import ShareConsumer
-from partitions.coordinators.groups.share.share_partition import AcknowledgeType
-from partitions.copy.cluster import describing
+from partitions.broker.api.admin import dead_letter_permissions
+from partitions.broker.api.framework import dead_letter_owners, delay_permissions
+from partitions.broker.coordinators.groups.share.share_partition import AcknowledgeType
+from partitions.clients.copy.cluster import describing
+from partitions.clients.kafka import ClientError, CoordinatorDestination
+from partitions.clients.kafka.groups.share_consumer import ShareConsumer
+from partitions.protocol import wire
 from tests.cli.acls.kit import SimSite, acl
 from tests.mutants import caught
-from tests.partitions.copy.kit import values
+from tests.partitions.clients.copy.kit import values
 
 NAME = "errors.deadletterqueue.topic.name"
 COPY = "errors.deadletterqueue.copy.record.enable"

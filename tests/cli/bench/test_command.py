@@ -9,10 +9,10 @@ import pytest
 from cli.bench.reading import BenchReader, whole_batches
 from cli.bench.topics import PREFIX, topic_for
 from cli.exits import ExitCode
-from partitions.client import Client, TopicPartition, records, topics
-from partitions.records import Record, build_batch
-from partitions.tools.admin.topics import described
-from partitions.tools.errors import Failed
+from partitions.clients.kafka import Client, TopicPartition, records, topics
+from partitions.clients.tools.admin.topics import described
+from partitions.clients.tools.errors import Failed
+from partitions.protocol.records import Record, build_batch
 from tests.cli.bench.test_pacing import PLAN
 
 BATCH = bytes(build_batch([Record(value=b"x")] * 3, base_timestamp=1))
@@ -40,7 +40,8 @@ def client(simulated):
 )
 def test_what_would_not_work_is_refused_before_connecting(quorate, monkeypatch, line, said):
     monkeypatch.setattr(
-        "partitions.tools.admin.connecting.network", lambda target: pytest.fail("it connects")
+        "partitions.clients.tools.admin.connecting.network",
+        lambda target: pytest.fail("it connects"),
     )
     result = quorate("bench", *line.split())
     assert (result.code, said in result.err) == (ExitCode.USAGE, True), result
@@ -55,7 +56,7 @@ def test_the_second_cluster_gets_the_load_but_not_the_credentials(quorate, monke
     second.write_text("bootstrap.servers=127.0.0.1:2\nsecurity.protocol=SSL\nacks=0\n")
     monkeypatch.setenv("QUORATE_CLIENT_CONFIG", str(first))
     monkeypatch.setattr(
-        "partitions.tools.admin.connecting.run", lambda target, _: seen.append(target)
+        "partitions.clients.tools.admin.connecting.run", lambda target, _: seen.append(target)
     )
     monkeypatch.setattr("cli.bench.rounds.run_round", stop)
     result = quorate("bench", "-b", "127.0.0.1:1", "--against-config", str(second))

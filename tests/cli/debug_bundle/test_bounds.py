@@ -13,9 +13,9 @@ from cli.debug_bundle import brokers
 from cli.debug_bundle.collector import BROKERS_MAX, BundleRequest, collect
 from cli.debug_bundle.contents import BundleContents
 from cli.shared_options import Address, Target
-from partitions.client import Client, ClientError, FailureStage
-from partitions.client.sockets import Sockets, run
-from partitions.tools.admin.broker_views import BrokerView, ask_brokers
+from partitions.clients.kafka import Client, ClientError, FailureStage
+from partitions.clients.kafka.sockets import Sockets, run
+from partitions.clients.tools.admin.broker_views import BrokerView, ask_brokers
 
 FIRST = Address("10.0.0.1", 9092)
 NAMED = 1_000
@@ -39,8 +39,8 @@ def asked(monkeypatch: pytest.MonkeyPatch) -> list[Address]:
     async def silent(*_: Any) -> None:
         raise ClientError("gone", FailureStage.UNREACHABLE)
 
-    monkeypatch.setattr("partitions.tools.admin.broker_views.view_of", ask)
-    monkeypatch.setattr("partitions.client.sockets._Connection.open", silent)
+    monkeypatch.setattr("partitions.clients.tools.admin.broker_views.view_of", ask)
+    monkeypatch.setattr("partitions.clients.kafka.sockets._Connection.open", silent)
     monkeypatch.setattr(
         "cli.debug_bundle.groups.collect", lambda *_: pytest.fail("asked for groups")
     )
@@ -86,7 +86,7 @@ def test_a_fenced_broker_is_asked_though_nobody_names_it(
     fenced = Address("10.0.0.2", 9092)
     monkeypatch.setattr("tests.cli.debug_bundle.test_bounds.NAMED", 1)
     monkeypatch.setattr(
-        "partitions.tools.admin.cluster_description.brokers",
+        "partitions.clients.tools.admin.cluster_description.brokers",
         AsyncMock(return_value={0: FIRST, 1: fenced}),
     )
     monkeypatch.setattr("cli.debug_bundle.groups.collect", AsyncMock(return_value=[]))

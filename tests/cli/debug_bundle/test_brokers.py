@@ -15,15 +15,15 @@ import trustme
 
 from cli.debug_bundle import brokers, groups, metrics
 from cli.shared_options import Address
-from partitions import wire
-from partitions.client import ANY, ClientError
-from partitions.client.groups.descriptions import ListedGroupSummary
-from partitions.client.sockets import run
-from partitions.errors import ErrorCode
-from partitions.tools.admin.broker_views import BrokerView
-from partitions.tools.admin.configs import BROKER, TOPIC, given
-from partitions.tools.client_settings.security import parse
-from partitions.tools.errors import Failed
+from partitions.clients.kafka import ANY, ClientError
+from partitions.clients.kafka.groups.descriptions import ListedGroupSummary
+from partitions.clients.kafka.sockets import run
+from partitions.clients.tools.admin.broker_views import BrokerView
+from partitions.clients.tools.admin.configs import BROKER, TOPIC, given
+from partitions.clients.tools.client_settings.security import parse
+from partitions.clients.tools.errors import Failed
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
 from tests.cli.conftest import answering
 
 D = wire.describe_configs
@@ -71,8 +71,8 @@ def test_groups_are_described_up_to_a_bound(monkeypatch: pytest.MonkeyPatch) -> 
     def collected() -> Any:
         return run(groups.collect(answering(), lambda _, why: missing.append(why)))
 
-    monkeypatch.setattr("partitions.tools.admin.groups.listing", listing)
-    monkeypatch.setattr("partitions.tools.admin.groups.describe_all", describe_all)
+    monkeypatch.setattr("partitions.clients.tools.admin.groups.listing", listing)
+    monkeypatch.setattr("partitions.clients.tools.admin.groups.describe_all", describe_all)
     missing: list[str] = []
     found = collected()
     assert found[0] == rows[0] | {"lag": 1, "offsets": [{"topic": "t"}]}

@@ -10,10 +10,10 @@ import pytest
 
 from cli.dev import plan as plans
 from cli.dev.directories import prepare
-from metadata.settings.loading import load_settings
-from partitions.tools.errors import PreconditionFailed
-from partitions.tools.provisioning import small_disks
-from partitions.tools.provisioning.small_disks import MIB, RESERVE, SEGMENT
+from metadata.cluster.settings.loading import load_settings
+from partitions.clients.tools.errors import PreconditionFailed
+from partitions.clients.tools.provisioning import small_disks
+from partitions.clients.tools.provisioning.small_disks import MIB, RESERVE, SEGMENT
 
 
 @pytest.fixture
@@ -65,7 +65,7 @@ os.environ.pop("XDG_CONFIG_HOME", None)
 os.environ.pop("XDG_CACHE_HOME", None)
 pwd.getpwuid = {}.__getitem__
 import jepsen.live.fixture_brokers
-from partitions.tools.client_settings import dev_registry
+from partitions.clients.tools.client_settings import dev_registry
 try:
     dev_registry.published("http://127.0.0.1:1").__enter__()
 except OSError as error:

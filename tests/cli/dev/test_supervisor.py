@@ -23,7 +23,7 @@ from cli.dev.services import Service
 from cli.dev.supervisor import Supervisor
 from cli.exits import ExitCode, exit_code
 from cli.supervision import processes
-from partitions.tools.errors import Failed
+from partitions.clients.tools.errors import Failed
 from tests.cli import fake_broker
 from tests.waiting import until
 

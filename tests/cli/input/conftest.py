@@ -10,7 +10,7 @@ from contextlib import suppress
 
 import pytest
 
-from partitions.tools import destination
+from partitions.clients.tools import destination
 
 
 class Listener(socketserver.TCPServer):

@@ -15,12 +15,12 @@ from cli.input.connection_options import cluster_choice
 from cli.main import cli
 from cli.shared_options import Target, target_options
 from metadata.input.files import InvalidFile
-from partitions.tools.addresses import parse_addresses
-from partitions.tools.client_settings import profiles
-from partitions.tools.client_settings.client_files import read_client_file
-from partitions.tools.destination import cluster_of
-from partitions.tools.errors import Failed
-from partitions.tools.librdkafka import clients
+from partitions.clients.tools.addresses import parse_addresses
+from partitions.clients.tools.client_settings import profiles
+from partitions.clients.tools.client_settings.client_files import read_client_file
+from partitions.clients.tools.destination import cluster_of
+from partitions.clients.tools.errors import Failed
+from partitions.clients.tools.librdkafka import clients
 
 SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule"
 
@@ -94,7 +94,7 @@ def test_tls_that_only_seems_to_be_on_is_told():
 
 
 def test_a_protocol_before_an_address_must_be_the_real_one(monkeypatch):
-    monkeypatch.setattr("partitions.tools.destination.KAFKA_PORT", 9092)
+    monkeypatch.setattr("partitions.clients.tools.destination.KAFKA_PORT", 9092)
     with pytest.raises(Failed, match="set it to SSL"):
         decided("-b", "SSL://a:1")
 

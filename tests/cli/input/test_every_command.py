@@ -1,4 +1,4 @@
-"""Every command connects where, and how, `partitions.tools.destination` says."""
+"""Every command connects where, and how, `partitions.clients.tools.destination` says."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from cli.exits import ExitCode
 from cli.input.connection_options import DESTRUCTIVE
 from cli.input.encoding import takes_bytes
 from cli.input.other_spellings import Spelling
-from partitions.tools.errors import Unreachable
-from partitions.tools.librdkafka import clients
+from partitions.clients.tools.errors import Unreachable
+from partitions.clients.tools.librdkafka import clients
 from tests.cli.commands import ALL, OF_CLUSTERS, OF_REGISTRIES, OF_STORES, Command
 
 TLS_HANDSHAKE = b"\x16"

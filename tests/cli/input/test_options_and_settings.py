@@ -10,10 +10,10 @@ from cli.commands.queue.queues import sender
 from cli.exits import ExitCode
 from cli.shared_options import Target
 from metadata.input.files import InvalidFile
-from partitions.tools.addresses import parse_addresses
-from partitions.tools.client_settings.client_files import read_client_file
-from partitions.tools.librdkafka import clients
-from partitions.tools.librdkafka.logins import FailedLogins
+from partitions.clients.tools.addresses import parse_addresses
+from partitions.clients.tools.client_settings.client_files import read_client_file
+from partitions.clients.tools.librdkafka import clients
+from partitions.clients.tools.librdkafka.logins import FailedLogins
 
 PROVIDERS = (
     "config.providers=file, env,dir,vault\nconfig.providers.vault.class=a.Vault\n"

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 import trustme
 
-from partitions.tools import notices
-from partitions.tools.admin import connecting
-from partitions.tools.client_settings import profiles
-from partitions.tools.destination import ClusterChoice, cluster_of
+from partitions.clients.tools import notices
+from partitions.clients.tools.admin import connecting
+from partitions.clients.tools.client_settings import profiles
+from partitions.clients.tools.destination import ClusterChoice, cluster_of
 
 SASL = "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.username=ann\nssl.ca.location=ca\n"
 MODULE = "a.PlainLoginModule required"

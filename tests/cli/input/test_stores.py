@@ -13,10 +13,10 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.serialization import pkcs12
 
-from partitions.tools.client_settings.security import parse
-from partitions.tools.errors import Failed
+from partitions.clients.tools.client_settings.security import parse
+from partitions.clients.tools.errors import Failed
 from tests.cli.input.test_destination import decided
-from tests.partitions.tools.admin.test_security import PATIENCE_S, server
+from tests.partitions.clients.tools.admin.test_security import PATIENCE_S, server
 
 ROOT = trustme.CA()
 CLIENT = ROOT.create_child_ca().issue_cert("alice", common_name="alice")

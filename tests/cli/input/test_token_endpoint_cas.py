@@ -9,8 +9,8 @@ import confluent_kafka
 import pytest
 import trustme
 
-from partitions.tools.librdkafka import clients, token_endpoint
-from partitions.tools.target import Target
+from partitions.clients.tools.librdkafka import clients, token_endpoint
+from partitions.clients.tools.target import Target
 
 URL = "sasl.oauthbearer.token.endpoint.url"
 IN_FILE, IN_FOLDER = trustme.CA(), trustme.CA()

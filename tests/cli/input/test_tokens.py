@@ -14,13 +14,13 @@ import pytest
 from confluent_kafka import KafkaError, KafkaException
 from joserfc import jwk, jwt
 
-from partitions.client import Address, ClientError, FailureStage
-from partitions.client.security import tokens
-from partitions.tools.admin.connecting import failure
-from partitions.tools.client_settings.security import GRANTS, parse
-from partitions.tools.errors import Failed, TimedOut, Unreachable
-from partitions.tools.librdkafka import clients
-from partitions.tools.target import Target
+from partitions.clients.kafka import Address, ClientError, FailureStage
+from partitions.clients.kafka.security import tokens
+from partitions.clients.tools.admin.connecting import failure
+from partitions.clients.tools.client_settings.security import GRANTS, parse
+from partitions.clients.tools.errors import Failed, TimedOut, Unreachable
+from partitions.clients.tools.librdkafka import clients
+from partitions.clients.tools.target import Target
 from tests.cli.input.test_destination import decided
 
 BEARER = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n"

@@ -24,16 +24,16 @@ from jepsen.simulated.swarm.sick_brokers import SickBrokers
 from jepsen.simulated.system import SimSystem
 from metadata.store.metrics import collector
 from metadata.store.operations import Put
-from partitions import wire
-from partitions.broker.operations import sources_of
-from partitions.client import CoordinatorDestination, TopicPartition, configs, offsets
-from partitions.coordinators.groups.offsets import CommittedGroups
-from partitions.copy.metrics import exposition
-from partitions.ops.collector import scrape
-from partitions.ops.requests import RequestCounters
-from partitions.ops.sources import ConnectionStatistics
-from partitions.records import Record, build_batch
-from partitions.replicas.times import TimeKeeper
+from partitions.broker.assembly.operations import sources_of
+from partitions.broker.coordinators.groups.offsets import CommittedGroups
+from partitions.broker.ops.collector import scrape
+from partitions.broker.ops.requests import RequestCounters
+from partitions.broker.ops.sources import ConnectionStatistics
+from partitions.broker.replicas.times import TimeKeeper
+from partitions.clients.copy.metrics import exposition
+from partitions.clients.kafka import CoordinatorDestination, TopicPartition, configs, offsets
+from partitions.protocol import wire
+from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimCompactor
 from partitions.testing.object_store import Fate
@@ -42,9 +42,9 @@ from raftlog.boundary import watching
 from tests.live.sasl_broker import sasl_broker
 from tests.live.waiting import wait_for
 from tests.metadata.store.virtual import VirtualStore
-from tests.partitions.copy.kit import COMPACTED, Site
-from tests.partitions.ops.strict import parse
-from tests.partitions.tiering.rig import GONE, ON
+from tests.partitions.broker.ops.strict import parse
+from tests.partitions.broker.tiering.rig import GONE, ON
+from tests.partitions.clients.copy.kit import COMPACTED, Site
 
 SECOND_US = 1_000_000
 NO_CLIENTS = ConnectionStatistics(*len(ConnectionStatistics._fields) * [0])

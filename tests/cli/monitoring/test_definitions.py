@@ -12,9 +12,9 @@ from cli.monitoring import alerts
 from cli.monitoring.dashboards import DASHBOARDS, for_grafana
 from cli.monitoring.queries import of_job
 from docs.generators import chart
-from partitions.copy.metrics import SECTION
-from partitions.health_causes import OUTAGES, HealthCause
-from partitions.ops.collector import TABLE
+from partitions.broker.ops.collector import TABLE
+from partitions.clients.copy.metrics import SECTION
+from partitions.protocol.health_causes import OUTAGES, HealthCause
 from raftlog.metrics.metric import MetricKind
 from tests.pages.links import anchors
 from tests.releases import ROOT

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from partitions.records import Record
-from partitions.records.unpacking import PartitionRecords
+from partitions.protocol.records import Record
+from partitions.protocol.records.unpacking import PartitionRecords
 
 
 def single(key, value, headers=(), offset=44, timestamp=555):

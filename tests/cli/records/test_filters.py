@@ -8,8 +8,8 @@ import pytest
 
 from cli.records.filters import InvalidPattern, RecordFilter
 from cli.records.readable import without_needless_escapes
-from partitions.records import Record, build_batch, with_visibility
-from partitions.records.unpacking import unpacked
+from partitions.protocol.records import Record, build_batch, with_visibility
+from partitions.protocol.records.unpacking import unpacked
 
 ORDER = {
     "name": "Müller 🙂",

@@ -7,12 +7,12 @@ from unittest.mock import AsyncMock
 
 from cli.exits import ExitCode
 from cli.shared_options import Target
-from partitions.client import TopicPartition
-from partitions.client.records import produce
-from partitions.records import Record, build_batch
-from partitions.tools.addresses import parse_addresses
-from partitions.tools.admin.connecting import run
-from partitions.tools.librdkafka import headers as fetching
+from partitions.clients.kafka import TopicPartition
+from partitions.clients.kafka.records import produce
+from partitions.clients.tools.addresses import parse_addresses
+from partitions.clients.tools.admin.connecting import run
+from partitions.clients.tools.librdkafka import headers as fetching
+from partitions.protocol.records import Record, build_batch
 
 ODD = "caf\udce9"
 

@@ -9,8 +9,8 @@ import pytest
 from cli.commands import produce
 from cli.exits import ExitCode
 from cli.records import missing_keys
-from partitions.client import ClientError, configs, topics
-from partitions.errors import ErrorCode
+from partitions.clients.kafka import ClientError, configs, topics
+from partitions.protocol.errors import ErrorCode
 from tests.cli.simulated_groups import Broker
 from tests.metadata.input.saving import WAYS, saved
 

@@ -11,10 +11,17 @@ from cli.records import placement
 from cli.records.parsing import Outgoing
 from cli.records.partitioners import fnv1a, murmur2
 from metadata.cluster.acls import AclOperation
-from partitions.client import ClientError, FailureStage, TopicPartition, authorized, records, topics
-from partitions.records import Record, build_batch
-from partitions.tools.errors import Denied, Failed, TimedOut
-from partitions.tools.target import Target
+from partitions.clients.kafka import (
+    ClientError,
+    FailureStage,
+    TopicPartition,
+    authorized,
+    records,
+    topics,
+)
+from partitions.clients.tools.errors import Denied, Failed, TimedOut
+from partitions.clients.tools.target import Target
+from partitions.protocol.records import Record, build_batch
 from tests.cli.simulated_groups import Broker
 
 KEYS = [b"customer-%d" % n for n in range(24)]

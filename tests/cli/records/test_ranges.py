@@ -8,8 +8,8 @@ import pytest
 
 from cli.records import ranges
 from cli.records.ranges import by_time, last_records
-from partitions.records import Record
-from partitions.records.unpacking import PartitionRecords
+from partitions.protocol.records import Record
+from partitions.protocol.records.unpacking import PartitionRecords
 
 
 def record(partition: int, offset: int, time_ms: int) -> PartitionRecords:

@@ -6,7 +6,7 @@ from decimal import Decimal
 import pytest
 
 from cli.terminal.exact_json import dumps, dumps_each
-from partitions.registry import formats
+from partitions.clients.registry import formats
 
 
 @pytest.mark.parametrize("ensure_ascii", [False, True])

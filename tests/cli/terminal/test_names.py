@@ -18,7 +18,7 @@ from cli.input.shells import _quoted
 from cli.records.rendering import formatter, json_lines
 from cli.terminal.output import echo, emit_bytes, emit_json, note, show_failure, tolerate_any_text
 from metadata.input.text import hint, printable, shell_word
-from partitions.tools.errors import Failed
+from partitions.clients.tools.errors import Failed
 from tests.cli.records.kit import single
 
 ROOT = Path(__file__).parents[3]

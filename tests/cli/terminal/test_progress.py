@@ -17,8 +17,8 @@ from cli.shared_options import Address
 from cli.terminal import progress
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.progress import ReachabilityReporter
-from partitions.tools.errors import Terminated
-from partitions.tools.notices import waiting
+from partitions.clients.tools.errors import Terminated
+from partitions.clients.tools.notices import waiting
 
 LONG_S = 120.0
 PLACES = (Address("127.0.0.1", 1), Address("127.0.0.1", 2))

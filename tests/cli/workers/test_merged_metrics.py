@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from cli.workers.endpoints import LABEL, merged
-from partitions.ops.collector import TABLE
-from partitions.ops.exported_metrics import METRICS, WORKER_UP
+from partitions.broker.ops.collector import TABLE
+from partitions.broker.ops.exported_metrics import METRICS, WORKER_UP
 from raftlog.histogram import Histogram
 from raftlog.metrics import exposition
-from tests.partitions.ops.strict import parse
+from tests.partitions.broker.ops.strict import parse
 
 
 def page(connections: int, *, openmetrics: bool) -> bytes:

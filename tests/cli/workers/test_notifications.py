@@ -9,7 +9,7 @@ import sys
 import trio
 
 from cli.workers.notifications import CHECKS_MAX, NotificationSocket, WorkerWatchdog
-from partitions.server.host.systemd import Notifier
+from partitions.broker.server.host.systemd import Notifier
 
 PATIENCE_S = 20.0
 
@@ -19,7 +19,7 @@ async def test_a_message_comes_with_the_process_that_sent_it() -> None:
     environment = {**os.environ, "NOTIFY_SOCKET": reports.name}
     Notifier(environment, os.getpid()).ready("it serves")
     code = (
-        "import os; from partitions.server.host.systemd import Notifier; "
+        "import os; from partitions.broker.server.host.systemd import Notifier; "
         "Notifier(os.environ, 0).status('x'); print(os.getpid())"
     )
     other = await trio.run_process(

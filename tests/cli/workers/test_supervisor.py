@@ -16,14 +16,14 @@ from cli.workers import supervisor as supervisors
 from cli.workers.notifications import NotificationSocket
 from cli.workers.supervisor import WorkerSupervisor
 from cli.workers.worker import BrokerWorker, make_workers
-from metadata.settings.loading import load_settings
-from partitions.tools.errors import Failed
+from metadata.cluster.settings.loading import load_settings
+from partitions.clients.tools.errors import Failed
 from raftlog.disk.properties import FILE_NAME, DirectoryLock
 
 PATIENCE_S = 60.0
 SERVE = """
 import os, sys
-from partitions.server.host.systemd import Notifier
+from partitions.broker.server.host.systemd import Notifier
 Notifier(os.environ, 0).ready("")
 sys.stdin.read()
 """

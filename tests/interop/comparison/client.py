@@ -9,14 +9,14 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import Any, NamedTuple
 
-from partitions import wire
-from partitions.client.cluster import QUORUM_TOPIC
-from partitions.errors import ErrorCode
-from partitions.wire import ApiKey
-from partitions.wire.schema import WireSchema, load_index, load_schema
+from partitions.clients.kafka.cluster import QUORUM_TOPIC
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.wire import ApiKey
+from partitions.protocol.wire.schema import WireSchema, load_index, load_schema
 from tests.interop.comparison.normalization import Normalizer, by_liveness
 from tests.interop.comparison.sloppiness import sloppy
-from tests.partitions.wire.bodies import classes_of
+from tests.partitions.protocol.wire.bodies import classes_of
 
 RESPONSE_S = 60.0
 SETTLE_S = 20.0

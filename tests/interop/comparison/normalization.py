@@ -9,16 +9,16 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
-from partitions.errors import ErrorCode
-from partitions.internal_topics import CONSUMER_OFFSETS
-from partitions.records import (
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.internal_topics import CONSUMER_OFFSETS
+from partitions.protocol.records import (
     HEADER_BYTES,
     end_of,
     iter_records,
     parse_end_txn_marker,
     parse_header,
 )
-from partitions.wire.schema import WireField, WireSchema
+from partitions.protocol.wire.schema import WireField, WireSchema
 
 FREE_TEXT = {"error_message", "batch_index_error_message"}
 """Not compared."""

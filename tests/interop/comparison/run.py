@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import NamedTuple
 
-from partitions.wire import ApiKey
+from partitions.protocol.wire import ApiKey
 from tests.interop.comparison.client import Client, ClosedError, Step, System, Transcript
 from tests.interop.comparison.differences import Entry, between, title
 from tests.interop.comparison.normalization import Normalizer

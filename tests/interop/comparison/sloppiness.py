@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from partitions.wire.varints import write_uvarint
+from partitions.protocol.wire.varints import write_uvarint
 
 _CLIENT_ID_AT = 12
 _TAILS = (b"", b"\0", b"\0\0\0", b"\xff" * 7)

@@ -10,9 +10,9 @@ from random import Random
 from unittest.mock import patch
 
 from jepsen.systems.kafka import KafkaSystem
-from metadata.settings.loading import environment_name
-from partitions.internal_topics import CONSUMER_OFFSETS, TRANSACTION_STATE
-from partitions.wire import ApiKey, supports
+from metadata.cluster.settings.loading import environment_name
+from partitions.protocol.internal_topics import CONSUMER_OFFSETS, TRANSACTION_STATE
+from partitions.protocol.wire import ApiKey, supports
 from tests.interop.comparison.client import Client, System, Transcript
 from tests.interop.comparison.normalization import Normalizer
 from tests.live.cluster import running

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from partitions import wire
-from partitions.errors import ErrorCode
-from partitions.wire import ApiKey
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.wire import ApiKey
 from tests.interop.comparison.client import Step, schema_of
 from tests.interop.comparison.differences import HEADING, PAGE, listed
 from tests.interop.comparison.normalization import Normalizer

@@ -8,7 +8,7 @@ from random import Random
 
 from confluent_kafka.admin import OffsetSpec
 
-from partitions.records import Codec, parse_header
+from partitions.protocol.records import Codec, parse_header
 from tests.interop.old_clients.clients import Client
 from tests.interop.old_clients.cluster import MECHANISMS, PARTITIONS, Cluster, now_ms
 from tests.interop.old_clients.processes import (

@@ -29,15 +29,15 @@ from cli.shared_options import Address
 from jepsen.clients.kafka import silent
 from jepsen.systems.brokers import BrokerSystem
 from jepsen.systems.kafka import KafkaSystem
-from metadata.settings.authentication import PLAIN_MODULE
-from partitions.errors import ErrorCode
-from partitions.records import iter_records, parse_header, split_batches
-from partitions.wire import ApiKey
+from metadata.cluster.settings.authentication import PLAIN_MODULE
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import iter_records, parse_header, split_batches
+from partitions.protocol.wire import ApiKey
 from raftlog.metrics.parsing import families
 from tests.interop.old_clients.processes import PASSWORD, PATIENCE_S, Access, Message
 from tests.live.raw import connected, leaders
 from tests.live.waiting import wait_for
-from tests.partitions.api.requests import fetch
+from tests.partitions.broker.api.requests import fetch
 
 FETCH_REQUESTS = "kafka_server_brokertopicmetrics_totalfetchrequests_total"
 MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")

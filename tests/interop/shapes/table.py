@@ -9,10 +9,10 @@ from typing import ClassVar
 
 from confluent_kafka.admin import OffsetSpec
 
-from partitions.client import Client, TopicPartition, imports, results, sockets
-from partitions.records import Record, build_batch, parse_header
-from partitions.records.imported import SPAN_MAX
-from partitions.tools.addresses import parse_addresses
+from partitions.clients.kafka import Client, TopicPartition, imports, results, sockets
+from partitions.clients.tools.addresses import parse_addresses
+from partitions.protocol.records import Record, build_batch, parse_header
+from partitions.protocol.records.imported import SPAN_MAX
 from tests.interop.old_clients.cluster import Cluster, now_ms, send
 from tests.interop.old_clients.processes import PATIENCE_S, Message
 from tests.live.waiting import wait_for

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from jepsen.clients.members import shares
-from partitions import wire
+from partitions.protocol import wire
 
 _JOIN = wire.join_group
 

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from jepsen.clients.reassignments import is_complete, scatter, spread
-from partitions import wire
-from partitions.client import NO_RETRY, Address, Client, ClientError
-from partitions.client.sockets import run
-from partitions.errors import ErrorCode
-from partitions.wire import ApiKey
+from partitions.clients.kafka import NO_RETRY, Address, Client, ClientError
+from partitions.clients.kafka.sockets import run
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.wire import ApiKey
 
 NODES = (1, 2, 3)
 

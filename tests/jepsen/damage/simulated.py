@@ -13,7 +13,7 @@ from jepsen.workloads import WORKLOADS
 from partitions.testing.logs import quiet_logs
 from tests.jepsen.damage import store_runs
 from tests.jepsen.workloads.test_workloads import Loop, sound
-from tests.partitions.registry import runs as registry_runs
+from tests.partitions.clients.registry import runs as registry_runs
 
 SEED = 1
 SCENARIOS = {

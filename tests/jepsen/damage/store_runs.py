@@ -15,9 +15,9 @@ from jepsen.clients.key_value import CLIENTS
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
 from jepsen.workers import ClientWorker, RunContext
 from jepsen.workloads import WORKLOADS
-from metadata.host.store import Store
 from metadata.store.errors import OutcomeUnknown, StoreError
-from tests.metadata.host import virtual
+from metadata.store.host.store import Store
+from tests.metadata.store.host import virtual
 from tests.metadata.store.virtual import VirtualStore
 
 WORKERS, RATE = 4, 15

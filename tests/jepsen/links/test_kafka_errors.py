@@ -6,10 +6,10 @@ import pytest
 
 from jepsen.links.kafka_errors import WITH_TOPICS, topic_key
 from jepsen.links.kafka_relay import KafkaRelay, RequestFaults
-from partitions import wire
-from partitions.errors import ErrorCode
-from partitions.records import Record, build_batch
-from partitions.wire import ApiKey, WireClient
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Record, build_batch
+from partitions.protocol.wire import ApiKey, WireClient
 
 DENIED = ErrorCode.TOPIC_AUTHORIZATION_FAILED
 F, M, P = wire.fetch, wire.metadata, wire.produce

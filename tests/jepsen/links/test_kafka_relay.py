@@ -8,10 +8,10 @@ import pytest
 
 from jepsen.links.kafka_relay import KafkaRelay, RequestFaults
 from jepsen.links.relay import CLOSED, RelayedChunk
-from partitions import wire
-from partitions.errors import ErrorCode
-from partitions.records import Record, build_batch
-from partitions.wire import ApiKey, WireClient
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Record, build_batch
+from partitions.protocol.wire import ApiKey, WireClient
 
 P, M = wire.produce, wire.metadata
 METADATA = M.MetadataRequest(topics=None)

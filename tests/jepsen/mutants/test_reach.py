@@ -8,18 +8,20 @@ import sys
 import pytest
 
 from cli.main import main
-from metadata.settings import load_settings
+from metadata.cluster.settings import load_settings
 from raftlog.errors import Misconfigured
 from tests.live.cluster import ROOT
 
-SERVERS = "cli.commands.broker, cli.commands.dev, cli.commands.meta.serve, partitions.server.host"
+SERVERS = (
+    "cli.commands.broker, cli.commands.dev, cli.commands.meta.serve, partitions.broker.server.host"
+)
 
 
 def test_servers_do_not_know_the_suite() -> None:
-    program = f"import sys, cli.main, {SERVERS}, metadata.host\nprint([*sys.modules])"
+    program = f"import sys, cli.main, {SERVERS}, metadata.store.host\nprint([*sys.modules])"
     command = [sys.executable, "-c", program]
     done = subprocess.run(command, capture_output=True, cwd=ROOT, check=True, text=True)
-    assert "partitions.server.host" in done.stdout
+    assert "partitions.broker.server.host" in done.stdout
     assert "jepsen" not in done.stdout
 
 

@@ -8,9 +8,9 @@ from jepsen.clients.client import Unknown
 from jepsen.clients.members import WorkloadGroup
 from jepsen.simulated.client import TOPIC, QueueClient
 from jepsen.simulated.transactions import SimTransactionClient
-from partitions.client import ClientError
-from partitions.coordinators.transactions.transaction import LAST_EPOCH
-from partitions.errors import ErrorCode
+from partitions.broker.coordinators.transactions.transaction import LAST_EPOCH
+from partitions.clients.kafka import ClientError
+from partitions.protocol.errors import ErrorCode
 from partitions.testing import SimCluster
 from partitions.testing.client import ProducerIdentity
 from tests.partitions.sim.stories import within

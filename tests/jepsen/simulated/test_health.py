@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from jepsen.simulated import SimulationPlan, simulate
-from partitions.replicas import redundancy
+from partitions.broker.replicas import redundancy
 
 pytestmark = [pytest.mark.sim, pytest.mark.guard]
 

@@ -10,7 +10,7 @@ import pytest
 
 from jepsen.runs import ADMINISTRATION
 from jepsen.simulated import SimulationPlan, mistakes, simulate
-from partitions.replicas.preferred_leaders import PreferredLeaders
+from partitions.broker.replicas.preferred_leaders import PreferredLeaders
 from partitions.testing import SimCluster
 from raftlog.errors import DiskFailed
 from raftlog.testing.disk import VirtualDisk

@@ -10,9 +10,9 @@ from jepsen.simulated.swarm.findings import CHECKED, Findings
 from jepsen.simulated.swarm.stops import StopScript
 from jepsen.simulated.swarm.tight_repair import TightRepair
 from metadata.cluster.reconciling.repair_space import RepairSpace
-from partitions.replicas.draining import hand_over
-from partitions.replicas.draining.conditions import BrokerConditions
-from partitions.replicas.redundancy import Redundancy
+from partitions.broker.replicas.draining import hand_over
+from partitions.broker.replicas.draining.conditions import BrokerConditions
+from partitions.broker.replicas.redundancy import Redundancy
 
 pytestmark = pytest.mark.sim
 

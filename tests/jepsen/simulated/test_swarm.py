@@ -30,10 +30,10 @@ from jepsen.simulated.swarm.watches import check_rest
 from jepsen.simulated.sweep import sweep, sweep_for
 from jepsen.workers import Awaited
 from jepsen.workloads.offsets import OffsetsWorkload
-from metadata.settings.delays import DELAY_TARGET
-from metadata.settings.effective import TopicConfig
-from metadata.settings.topics import IMPORT_SOURCE
-from partitions.records import Record, build_batch
+from metadata.cluster.settings.delays import DELAY_TARGET
+from metadata.cluster.settings.effective import TopicConfig
+from metadata.cluster.settings.topics import IMPORT_SOURCE
+from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster, Violation
 
 NOT_DRAWN = {
@@ -115,7 +115,7 @@ def test_a_sync_error_that_another_fault_withdrew_was_not_ignored():
 
 
 def test_the_checks_see_all_pages_of_waiting_records(monkeypatch):
-    monkeypatch.setattr("partitions.client.delays.PAGE_RECORDS", 1)
+    monkeypatch.setattr("partitions.clients.kafka.delays.PAGE_RECORDS", 1)
     cluster = SimCluster(1, 1)
     cluster.start()
     client = cluster.client()
@@ -235,7 +235,7 @@ def test_delay_topics_are_cancelled_in_retried_and_recovered():
 )
 def test_a_queue_is_checked(monkeypatch, place, mistake, anomaly):
     if place:
-        monkeypatch.setattr(f"partitions.coordinators.groups.share.{place}", mistake)
+        monkeypatch.setattr(f"partitions.broker.coordinators.groups.share.{place}", mistake)
     verdict = simulate(plan_of(1, Draw(dead_letter_topic="compacted"))).verdict
     assert list(verdict.anomalies) == ([anomaly] if anomaly else [])
 
@@ -243,7 +243,7 @@ def test_a_queue_is_checked(monkeypatch, place, mistake, anomaly):
 @pytest.mark.sim
 @pytest.mark.guard
 def test_the_promoted_side_is_checked(monkeypatch):
-    monkeypatch.setattr("partitions.copy.in_use.InUse.kept", lambda *given: {})
+    monkeypatch.setattr("partitions.clients.copy.in_use.InUse.kept", lambda *given: {})
     verdict = simulate(plan_of(2, Draw(activities=("mirror",)))).verdict
     assert list(verdict.anomalies) == ["changed-after-promotion"]
 

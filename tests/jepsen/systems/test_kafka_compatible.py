@@ -12,9 +12,9 @@ from jepsen.faults import FAULTS
 from jepsen.faults.inconclusive import NO_EFFECT_SEEN
 from jepsen.live.runner import LivePlan
 from jepsen.systems.kafka_clients import KafkaClients
-from partitions.client import topics
-from partitions.client.groups.descriptions import list_groups
-from partitions.client.sockets import run
+from partitions.clients.kafka import topics
+from partitions.clients.kafka.groups.descriptions import list_groups
+from partitions.clients.kafka.sockets import run
 from raftlog import free_ports
 from raftlog.addresses import split
 from tests.live.waiting import wait_for

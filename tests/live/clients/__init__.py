@@ -3,7 +3,7 @@
 `Client` is the face; `confluent_client`, `aiokafka_client` and `kafka_python_client` are adapters.
 An adapter opens producers and consumers as a program would and leaves the library's defaults
 alone except where a parameter says otherwise. The broker's refusals come out as
-`partitions.errors.KafkaError`, whatever class the library has for them.
+`partitions.protocol.errors.KafkaError`, whatever class the library has for them.
 """
 
 from __future__ import annotations

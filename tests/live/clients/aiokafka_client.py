@@ -12,7 +12,7 @@ from aiokafka import TopicPartition, codec
 from aiokafka.admin import AIOKafkaAdminClient, NewPartitions, NewTopic, RecordsToDelete
 from aiokafka.errors import BrokerResponseError, for_code
 
-from partitions.errors import ErrorCode, KafkaError
+from partitions.protocol.errors import ErrorCode, KafkaError
 from tests.live.clients.interface import (
     PATIENCE_S,
     REQUEST_BYTES_MAX,

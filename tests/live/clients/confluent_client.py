@@ -14,7 +14,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer
 from confluent_kafka import KafkaError as LibrdkafkaError
 from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
 
-from partitions.errors import ErrorCode, KafkaError
+from partitions.protocol.errors import ErrorCode, KafkaError
 from tests.live.clients.interface import (
     PATIENCE_S,
     REQUEST_BYTES_MAX,

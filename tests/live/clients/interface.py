@@ -36,7 +36,7 @@ class Stored(NamedTuple):
 
 
 class Client(Protocol):
-    """One library, pointed at one cluster. Refusals raise `partitions.errors.KafkaError`."""
+    """One library, pointed at one cluster. Refusals raise our `KafkaError`."""
 
     @property
     def compressions(self) -> Sequence[str]:

@@ -10,7 +10,7 @@ import kafka
 from kafka import codec
 from kafka.errors import BrokerResponseError
 
-from partitions.errors import ErrorCode, KafkaError
+from partitions.protocol.errors import ErrorCode, KafkaError
 from tests.live.clients.interface import (
     PATIENCE_S,
     REQUEST_BYTES_MAX,

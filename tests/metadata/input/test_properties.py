@@ -7,10 +7,10 @@ import random
 import javaproperties
 import pytest
 
+from metadata.cluster.settings import InvalidSettings, load_settings
 from metadata.input.files import InvalidFile
 from metadata.input.properties import parse_properties
 from metadata.input.settings_files import read_settings
-from metadata.settings import InvalidSettings, load_settings
 
 KAFKAS = """# One broker
 process.roles=broker,controller

@@ -8,11 +8,16 @@ from fractions import Fraction
 
 import pytest
 
+from metadata.cluster.settings import InvalidSettings, load_settings
+from metadata.cluster.settings.errors import InvalidConfig
+from metadata.cluster.settings.loading import environment_name
+from metadata.cluster.settings.table import (
+    CONFIGS,
+    every_group_config,
+    inert_configs,
+    topic_definition,
+)
 from metadata.input import units
-from metadata.settings import InvalidSettings, load_settings
-from metadata.settings.errors import InvalidConfig
-from metadata.settings.loading import environment_name
-from metadata.settings.table import CONFIGS, every_group_config, inert_configs, topic_definition
 
 LENGTHS = {"w": 604_800_000, "d": 86_400_000, "h": 3_600_000, "m": 60_000, "s": 1000, "ms": 1}
 SIZES = {"B": 1, "kB": 10**3, "MB": 10**6, "GB": 10**9, "TB": 10**12, "KiB": 1024, "GiB": 2**30}

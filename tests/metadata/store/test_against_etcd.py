@@ -19,8 +19,8 @@ from metadata.store.state.results import RangeRows
 from metadata.store.state.rows import MODIFIED, VERSION
 from raftlog.types import LogPosition
 from tests.interop.etcd import release
-from tests.metadata.store.etcd import Answer, Etcd, Event, running
 from tests.metadata.store.histories import LEASES, Histories, dated
+from tests.metadata.store.real_etcd import Answer, Etcd, Event, running
 
 pytestmark = pytest.mark.soak
 

@@ -12,14 +12,14 @@ from structlog.testing import capture_logs
 
 import metadata
 import metadata.blocking
-from metadata.etcd.call import FAILED
-from metadata.etcd.gateway.connection import GatewayConnection
-from metadata.etcd.services import backend
 from metadata.store import lessor, member, service
 from metadata.store.auth import authenticator, passwords
 from metadata.store.auth.permissions import KeyPermissions
 from metadata.store.client_session import StoreSession
 from metadata.store.errors import NoSpace, OutcomeUnknown, encode
+from metadata.store.etcd.call import FAILED
+from metadata.store.etcd.gateway.connection import GatewayConnection
+from metadata.store.etcd.services import backend
 from metadata.store.operations import Grant, Put, Range
 from metadata.store.state import keyspace
 from metadata.store.state.keyspace import STEP_ROWS, Keyspace
@@ -28,8 +28,8 @@ from raftlog import boundary, free_ports
 from raftlog.boundary import watching
 from tests.fuzz.requests import sessions
 from tests.fuzz.store import running
-from tests.metadata.etcd.services.client import EtcdClient
-from tests.metadata.security.users import Client, Secured
+from tests.metadata.store.etcd.services.client import EtcdClient
+from tests.metadata.store.security.users import Client, Secured
 from tests.metadata.store.virtual import Asked, VirtualStore
 
 

@@ -11,20 +11,20 @@ import pytest
 
 import metadata.blocking
 from docs.generators.store_metrics import document
-from metadata.etcd import messages
-from metadata.etcd.gateway.connection import GatewayConnection
-from metadata.etcd.grpc import GrpcConnection
-from metadata.etcd.services.backend import EtcdBackend
-from metadata.host.etcd import api_of
+from metadata.store.etcd import messages
+from metadata.store.etcd.gateway.connection import GatewayConnection
+from metadata.store.etcd.grpc import GrpcConnection
+from metadata.store.etcd.services.backend import EtcdBackend
+from metadata.store.host.etcd import api_of
 from metadata.store.metrics import collector
 from metadata.store.metrics.table import SECTIONS
 from metadata.store.operations import Delete, Grant, Put, Range, Txn
 from raftlog import free_ports
-from tests.metadata.etcd.gateway.client import post
-from tests.metadata.etcd.grpc.client import START, WATCH, data, headers, whole_call
-from tests.metadata.host.processes import PATIENCE_S
+from tests.metadata.store.etcd.gateway.client import post
+from tests.metadata.store.etcd.grpc.client import START, WATCH, data, headers, whole_call
+from tests.metadata.store.host.processes import PATIENCE_S
 from tests.metadata.store.virtual import VirtualStore
-from tests.partitions.ops.strict import parse
+from tests.partitions.broker.ops.strict import parse
 
 PAGE = Path(__file__).resolve().parents[3] / "docs/reference/store-metrics.md"
 

@@ -12,18 +12,18 @@ from structlog.testing import capture_logs
 import metadata
 import metadata.blocking
 from cli.commands.meta.member import member as member_command
-from metadata.etcd import errors
 from metadata.rpc import FRAME_BYTES_MAX
 from metadata.store import member
 from metadata.store.auth import changes
 from metadata.store.auth.changes import NAME_CHARACTERS_MAX, AddToken, ChangeAuth
 from metadata.store.errors import TooLarge, encode
+from metadata.store.etcd import errors
 from metadata.store.operations import REQUEST_BYTES_MAX
 from metadata.store.state.machine import PART_BYTES_MAX, StoreMachine
 from metadata.store.state.sessions import SESSIONS_MAX
 from raftlog import free_ports
-from tests.metadata.etcd.services.client import EtcdClient
-from tests.metadata.security.users import Client
+from tests.metadata.store.etcd.services.client import EtcdClient
+from tests.metadata.store.security.users import Client
 from tests.metadata.store.virtual import VirtualStore
 
 MISSPELT = "127.0.0..1:1"
@@ -53,7 +53,7 @@ def test_a_store_that_lists_what_is_no_address_opens_and_can_be_corrected(
     address = f"127.0.0.1:{free_ports.pick(1)[0]}"
     with metadata.blocking.open(tmp_path, address) as store, monkeypatch.context() as patch:
         patch.setattr(member, "refuse_invalid", lambda operation: None)
-        patch.setattr("metadata.host.store.normal", str)
+        patch.setattr("metadata.store.host.store.normal", str)
         store.put("a", "1")
         store.add_member(MISSPELT)
         store.update_member(address, "a%b:1")

@@ -6,15 +6,15 @@ from math import inf
 
 import pytest
 
-from metadata.etcd.services.backend import EtcdBackend
-from metadata.etcd.services.health import probes_of
 from metadata.store.errors import Unavailable
+from metadata.store.etcd.services.backend import EtcdBackend
+from metadata.store.etcd.services.health import probes_of
 from metadata.store.operations import Put, Range
 from metadata.store.reads import Reads
 from metadata.store.state.members import ListedMember
-from tests.metadata.etcd.services.client import EtcdClient
-from tests.metadata.host import virtual
-from tests.metadata.security.users import Client
+from tests.metadata.store.etcd.services.client import EtcdClient
+from tests.metadata.store.host import virtual
+from tests.metadata.store.security.users import Client
 from tests.metadata.store.virtual import VirtualStore
 
 

@@ -7,7 +7,7 @@ import hashlib
 import pytest
 
 import metadata.blocking
-from metadata.host.password_certificate import derive
+from metadata.store.host.password_certificate import derive
 from metadata.syncobj.batteries import ReplDict
 from raftlog.host.mesh import Mesh
 from raftlog.host.tls_socket import TlsSocket

@@ -19,7 +19,7 @@ import trio
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
-from metadata.settings.tiering.url import parse_url
+from metadata.cluster.settings.tiering.url import parse_url
 from partitions.object_stores import cloud, folder, threads
 from partitions.object_stores.cloud_errors import explained
 from partitions.object_stores.seam import (

@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from metadata.settings.tiering.url import parse_url
+from metadata.cluster.settings.tiering.url import parse_url
 from partitions.object_stores import cloud, folder
 from partitions.object_stores.seam import PART_BYTES, ObjectStoreStalled, ObjectStoreUnavailable
 from tests import s3_server

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from metadata.cluster.image import Topic
-from partitions.records import iter_records, split_batches
+from partitions.protocol.records import iter_records, split_batches
 from partitions.testing import SimCluster
 from partitions.testing.client import SimClient
 

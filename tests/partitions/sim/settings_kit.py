@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from metadata.quorum.controller_operations import ALTER_CONFIGS
-from partitions.api import ControllerReply
-from partitions.errors import ErrorCode
+from metadata.cluster.quorum.controller_operations import ALTER_CONFIGS
+from partitions.broker.api import ControllerReply
+from partitions.protocol.errors import ErrorCode
 from partitions.testing import SimCluster
 
 TOPIC, BROKER = 2, 4

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
+from metadata.cluster.quorum.controller_operations import CREATE_ACLS
 from metadata.cluster.records import Acl
-from metadata.quorum.controller_operations import CREATE_ACLS
-from partitions.api import ControllerReply
-from partitions.errors import ErrorCode
-from partitions.security import ANONYMOUS, Operation, topic_resource
+from partitions.broker.api import ControllerReply
+from partitions.broker.security import ANONYMOUS, Operation, topic_resource
+from partitions.protocol.errors import ErrorCode
 from partitions.testing import SimCluster
-from tests.partitions.security.test_acls import Caller
+from tests.partitions.broker.security.test_acls import Caller
 
 SETTLE_US = 1_000_000
 ACLS = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from metadata.cluster.feature_levels import AGREED_RETENTION, LEVEL_FEATURE
-from metadata.quorum import controller
-from metadata.settings import retention
+from metadata.cluster.quorum import controller
+from metadata.cluster.settings import retention
 from partitions.testing import SimCluster
-from tests.partitions.copy.kit import mutate
+from tests.partitions.clients.copy.kit import mutate
 from tests.partitions.sim.settings_kit import BROKER, succeed
 
 MS, BYTES, POLICY = "log.retention.ms", "log.retention.bytes", "log.cleanup.policy"

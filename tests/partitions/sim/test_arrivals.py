@@ -5,15 +5,15 @@ from __future__ import annotations
 import pytest
 
 from metadata.cluster.feature_levels import ARRIVALS, LEVEL_FEATURE
-from metadata.quorum import controller
-from partitions.records import Record, build_batch
-from partitions.replicas.replica import PartitionReplica
-from partitions.storage import arrivals, retention
-from partitions.storage.log.partition_log import PartitionLog
-from partitions.storage.segment import Segment
-from partitions.storage.states import controls
+from metadata.cluster.quorum import controller
+from partitions.broker.replicas.replica import PartitionReplica
+from partitions.broker.storage import arrivals, retention
+from partitions.broker.storage.log.partition_log import PartitionLog
+from partitions.broker.storage.segment import Segment
+from partitions.broker.storage.states import controls
+from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
-from tests.partitions.copy.kit import mutate
+from tests.partitions.clients.copy.kit import mutate
 from tests.partitions.sim.settings_kit import TOPIC, succeed
 
 SETTINGS = {"log.retention.check.interval.ms": "500", "log.cleaner.backoff.ms": "500"}

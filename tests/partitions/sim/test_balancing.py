@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 
+from metadata.cluster.quorum.controller_operations import ALTER_CONFIGS
 from metadata.cluster.records import ConfigResource, ConfigResourceType
-from metadata.quorum.controller_operations import ALTER_CONFIGS
 from partitions.testing import SimCluster
 from tests.partitions.sim.test_voters import until_voters
 

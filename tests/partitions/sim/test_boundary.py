@@ -6,8 +6,8 @@ import pkgutil
 
 import pytest
 
-from partitions.broker import broker, protected
-from partitions.client import (
+from partitions.broker.assembly import broker, protected
+from partitions.clients.kafka import (
     Client,
     ClientError,
     TopicPartition,
@@ -15,10 +15,10 @@ from partitions.client import (
     records,
     topics,
 )
-from partitions.client.retry import NO_RETRY
-from partitions.records import Record, build_batch
+from partitions.clients.kafka.retry import NO_RETRY
+from partitions.clients.tools.admin import broker_views, health
+from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
-from partitions.tools.admin import broker_views, health
 from raftlog import boundary
 from raftlog.boundary import Boundary, watching
 from tests.partitions.sim.test_operations import told
@@ -84,18 +84,18 @@ async def idle(cluster, client):
 @pytest.mark.parametrize(
     ("where", "task"),
     [
-        ("partitions.replicas.preferred_leaders._transfer", "preferred leaders"),
-        ("partitions.storage.retention.retention_target", "retention"),
-        ("partitions.replicas.retention:RetentionSweep.enforce", "retention"),
-        ("partitions.replicas.compaction:CompactedPartition.look", "compaction"),
-        ("partitions.replicas.times:TimeKeeper._next_file", "timestamps"),
-        ("partitions.replicas.draining.slow_disk:SyncWatch.check", "slow disk"),
-        ("partitions.replicas.full_disk:DiskGuard.check", "free space"),
-        ("partitions.storage.scrub:LogScrub.step", "scrub"),
-        ("partitions.tiering.service:Tiering.look", "tiering"),
-        ("metadata.quorum.controller_placement:ControllerPlacement._heard", "placement"),
+        ("partitions.broker.replicas.preferred_leaders._transfer", "preferred leaders"),
+        ("partitions.broker.storage.retention.retention_target", "retention"),
+        ("partitions.broker.replicas.retention:RetentionSweep.enforce", "retention"),
+        ("partitions.broker.replicas.compaction:CompactedPartition.look", "compaction"),
+        ("partitions.broker.replicas.times:TimeKeeper._next_file", "timestamps"),
+        ("partitions.broker.replicas.draining.slow_disk:SyncWatch.check", "slow disk"),
+        ("partitions.broker.replicas.full_disk:DiskGuard.check", "free space"),
+        ("partitions.broker.storage.scrub:LogScrub.step", "scrub"),
+        ("partitions.broker.tiering.service:Tiering.look", "tiering"),
+        ("metadata.cluster.quorum.controller_placement:ControllerPlacement._heard", "placement"),
         ("metadata.cluster.decisions:BrokerSessions.expired", "fencing"),
-        ("metadata.quorum.client:BrokerLifecycle._heartbeat_answered", "heartbeats"),
+        ("metadata.cluster.quorum.client:BrokerLifecycle._heartbeat_answered", "heartbeats"),
     ],
 )
 def test_a_periodic_task_is_tried_again(monkeypatch, where, task):
@@ -110,7 +110,7 @@ def test_a_periodic_task_is_tried_again(monkeypatch, where, task):
 
 @pytest.mark.parametrize("where", ["Reconciler._make_plan", "ReconcilerPlan"])
 def test_balancing_is_tried_again(monkeypatch, where):
-    calls = plant(monkeypatch, f"metadata.quorum.reconciler.{where}")
+    calls = plant(monkeypatch, f"metadata.cluster.quorum.reconciler.{where}")
     with watching(expected="duty balancing") as seen:
         cluster, _ = started()
         wait(cluster, 12)
@@ -120,17 +120,17 @@ def test_balancing_is_tried_again(monkeypatch, where):
 @pytest.mark.parametrize(
     ("where", "work", "place"),
     [
-        ("partitions.api.data.produce.accepted", produce, "request PRODUCE"),
-        ("partitions.api.data.produce:_Produce.fill", produce, "request PRODUCE"),
-        ("partitions.api.framework.gather:Gather.arrived", commit, "request OFFSET_COMMIT"),
-        ("partitions.security:AuditLog.changed", create, "request CREATE_TOPICS"),
+        ("partitions.broker.api.data.produce.accepted", produce, "request PRODUCE"),
+        ("partitions.broker.api.data.produce:_Produce.fill", produce, "request PRODUCE"),
+        ("partitions.broker.api.framework.gather:Gather.arrived", commit, "request OFFSET_COMMIT"),
+        ("partitions.broker.security:AuditLog.changed", create, "request CREATE_TOPICS"),
         (
-            "metadata.quorum.visibility:TopicVisibility.when_everywhere",
+            "metadata.cluster.quorum.visibility:TopicVisibility.when_everywhere",
             create,
             "call create_topics",
         ),
         ("metadata.cluster.decisions.create_topic", create, "call decision"),
-        ("metadata.quorum.controller:Controller._each", create, "call create_topics"),
+        ("metadata.cluster.quorum.controller:Controller._each", create, "call create_topics"),
     ],
 )
 def test_a_request_fails_alone_and_its_outcome_is_unknown(monkeypatch, where, work, place):
@@ -147,7 +147,7 @@ def test_a_request_fails_alone_and_its_outcome_is_unknown(monkeypatch, where, wo
 
 def test_a_call_of_another_broker_fails_alone(monkeypatch):
     cluster, client = started(3)
-    plant(monkeypatch, "metadata.quorum.leader_notices:LeaderTable.apply")
+    plant(monkeypatch, "metadata.cluster.quorum.leader_notices:LeaderTable.apply")
     calls = plant(monkeypatch, "metadata.cluster.decisions:BrokerHeartbeat.__new__")
     with watching(expected="") as seen:
         cluster.run(create(cluster, client))
@@ -160,7 +160,7 @@ def test_a_call_of_another_broker_fails_alone(monkeypatch):
 def test_metrics_and_health_name_the_place_and_health_forgets_it(monkeypatch):
     monkeypatch.setattr(boundary, "RECENT_US", 5_000_000)
     cluster, client = started()
-    plant(monkeypatch, "partitions.replicas.draining.slow_disk:SyncWatch.check")
+    plant(monkeypatch, "partitions.broker.replicas.draining.slow_disk:SyncWatch.check")
     with watching(expected="duty"):
         wait(cluster, 2)
 
@@ -180,11 +180,11 @@ def test_metrics_and_health_name_the_place_and_health_forgets_it(monkeypatch):
 
 CROSSINGS = {
     "core": ("raftlog.core.log:RaftLog.append", produce),
-    "producers": ("partitions.storage.states.producers:ProducerTable._note", produce),
-    "log in a periodic task": ("partitions.storage.segment:Segment.began_ms", idle),
+    "producers": ("partitions.broker.storage.states.producers:ProducerTable._note", produce),
+    "log in a periodic task": ("partitions.broker.storage.segment:Segment.began_ms", idle),
     "core under a coordinator": ("raftlog.core.log:RaftLog.append", commit),
     "core of the metadata": ("raftlog.core.log:RaftLog.append", create),
-    "apply": ("partitions.replicas.assignments:AssignedReplicas.image_changed", create),
+    "apply": ("partitions.broker.replicas.assignments:AssignedReplicas.image_changed", create),
 }
 
 

@@ -7,10 +7,10 @@ from itertools import combinations
 
 import pytest
 
-from partitions.health_causes import HealthCause
+from partitions.clients.tools.admin import broker_views, health
+from partitions.protocol.health_causes import HealthCause
 from partitions.testing import SimCluster
 from partitions.testing.network import US
-from partitions.tools.admin import broker_views, health
 
 pytestmark = pytest.mark.sim
 

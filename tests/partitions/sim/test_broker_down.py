@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import pytest
 
-from metadata.settings.tiering import ENABLE, URL
-from partitions import wire
-from partitions.client import configs, topics
-from partitions.client.configs import ConfigOwnerType
-from partitions.internal_topics import INTERNAL_TOPICS
-from partitions.replicas.assignments import AssignedReplicas
+from metadata.cluster.settings.tiering import ENABLE, URL
+from partitions.broker.replicas.assignments import AssignedReplicas
+from partitions.clients.kafka import configs, topics
+from partitions.clients.kafka.configs import ConfigOwnerType
+from partitions.protocol import wire
+from partitions.protocol.internal_topics import INTERNAL_TOPICS
 from partitions.testing import SimCluster
 from partitions.testing.copies import check_copies, settle
 from raftlog.disk.properties import read_properties, write_properties

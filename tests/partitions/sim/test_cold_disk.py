@@ -8,14 +8,14 @@ import pytest
 
 from jepsen.simulated.plan import SimulationPlan
 from jepsen.simulated.run import SimulatedRun
-from partitions.api.data.list_offsets import MAX_TIMESTAMP
-from partitions.client import records
-from partitions.records import split_batches
+from partitions.broker.api.data.list_offsets import MAX_TIMESTAMP
+from partitions.clients.kafka import records
+from partitions.protocol.records import split_batches
 from partitions.testing import SimCluster
 from partitions.testing.copies import Violation, check_loops
 from partitions.testing.logs import quiet_logs
 from raftlog.testing.reactor import steady_reads
-from tests.partitions.storage.kit import batch
+from tests.partitions.broker.storage.kit import batch
 from tests.soak import first
 
 SECOND_US = 1_000_000

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.records import Record, build_batch, iter_records, split_batches
-from partitions.replicas.replica import PartitionReplica
-from partitions.storage.compaction.compact import compact
-from partitions.storage.compaction.job import CompactionJob
+from partitions.broker.replicas.replica import PartitionReplica
+from partitions.broker.storage.compaction.compact import compact
+from partitions.broker.storage.compaction.job import CompactionJob
+from partitions.protocol.records import Record, build_batch, iter_records, split_batches
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.client import SimClient

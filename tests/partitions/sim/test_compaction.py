@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from partitions.records import Record, build_batch, iter_records, split_batches
-from partitions.replicas.compaction import CompactedPartition
-from partitions.replicas.replica import PartitionReplica
+from partitions.broker.replicas.compaction import CompactedPartition
+from partitions.broker.replicas.replica import PartitionReplica
+from partitions.protocol.records import Record, build_batch, iter_records, split_batches
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.client import SimClient
@@ -105,7 +105,7 @@ def test_a_compaction_can_be_requested() -> None:
 
 
 def test_a_request_whose_first_job_ended_early_is_finished_after_a_restart(monkeypatch) -> None:
-    monkeypatch.setattr("partitions.storage.compaction.bounds.SEGMENTS_PER_JOB", 1)
+    monkeypatch.setattr("partitions.broker.storage.compaction.bounds.SEGMENTS_PER_JOB", 1)
     cluster, client = started(2, min_cleanable_dirty_ratio="1")
     cluster.run(write(client, 0, 30))
     pass_time(cluster)

@@ -6,10 +6,10 @@ from random import Random
 
 import pytest
 
-from partitions.client import configs
-from partitions.records import Record, build_batch, iter_records, split_batches
-from partitions.storage.compaction import bounds, transactions
-from partitions.storage.compaction.messages import decode_job, encode_job
+from partitions.broker.storage.compaction import bounds, transactions
+from partitions.broker.storage.compaction.messages import decode_job, encode_job
+from partitions.clients.kafka import configs
+from partitions.protocol.records import Record, build_batch, iter_records, split_batches
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimCompactor
 from partitions.testing.logs import quiet_logs

@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from metadata.quorum.leader_notices import TOPIC as LEADERS
-from metadata.quorum.visibility import LATE_US, LEADERS_KNOWN, ROUND_US
+from metadata.cluster.quorum.leader_notices import TOPIC as LEADERS
+from metadata.cluster.quorum.visibility import LATE_US, LEADERS_KNOWN, ROUND_US
 from metadata.rpc import UNSUPPORTED, RpcAnswer
-from partitions import wire
-from partitions.client import TopicPartition, topics
-from partitions.replicas.creation import CREATIONS_PER_TURN, Creation
+from partitions.broker.replicas.creation import CREATIONS_PER_TURN, Creation
+from partitions.clients.kafka import TopicPartition, topics
+from partitions.protocol import wire
 from partitions.testing import SimCluster
 from partitions.testing.network import address_of
 from raftlog.cbor_schema import ANYTHING
@@ -217,7 +217,7 @@ def test_no_broker_lists_a_new_topic_before_its_leaders() -> None:
 
 @pytest.mark.parametrize("crashes", [False, True])
 def test_a_large_topic_is_removed_a_few_replicas_at_a_time(crashes, monkeypatch) -> None:
-    monkeypatch.setattr("partitions.replicas.assignments.REMOVALS_PER_TURN", 2)
+    monkeypatch.setattr("partitions.broker.replicas.assignments.REMOVALS_PER_TURN", 2)
     cluster = SimCluster(1)
     cluster.start()
     client = cluster.client()
@@ -238,7 +238,7 @@ def test_a_large_topic_is_removed_a_few_replicas_at_a_time(crashes, monkeypatch)
 
 
 def test_reassignments_that_need_several_entries_all_take_effect(monkeypatch) -> None:
-    monkeypatch.setattr("metadata.quorum.controller.MOVES_PER_ENTRY", 2)
+    monkeypatch.setattr("metadata.cluster.quorum.controller.MOVES_PER_ENTRY", 2)
     cluster = SimCluster(1)
     cluster.start()
     client = cluster.client()

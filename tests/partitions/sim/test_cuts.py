@@ -6,9 +6,9 @@ from itertools import combinations
 
 import pytest
 
-from partitions import wire
-from partitions.client import ClientError
-from partitions.client.offsets import LATEST
+from partitions.clients.kafka import ClientError
+from partitions.clients.kafka.offsets import LATEST
+from partitions.protocol import wire
 from partitions.testing import SimClient, SimCluster
 from partitions.testing.leader_visibility import check_healed, check_leaders
 from partitions.testing.network import address_of

@@ -6,8 +6,8 @@ import errno
 
 import pytest
 
-from partitions.records import Record, build_batch
-from partitions.storage.log import segment_producers
+from partitions.broker.storage.log import segment_producers
+from partitions.protocol.records import Record, build_batch
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.reassignment_kit import TOPIC
 from tests.partitions.sim.stories import assert_catches, wait, with_partition, within

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from partitions.replicas.directories import sync_files
+from partitions.broker.replicas.directories import sync_files
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.consumer import SimConsumer

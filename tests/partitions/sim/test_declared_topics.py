@@ -4,13 +4,20 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.settings import ConfigSource
-from metadata.settings.delays import DELAY_TARGET
-from partitions import wire
-from partitions.client import CONTROLLER, ClientError, TopicPartition, configs, records, topics
-from partitions.errors import ErrorCode
-from partitions.health_causes import HealthCause
-from partitions.records import Codec, Record, build_batch
+from metadata.cluster.settings import ConfigSource
+from metadata.cluster.settings.delays import DELAY_TARGET
+from partitions.clients.kafka import (
+    CONTROLLER,
+    ClientError,
+    TopicPartition,
+    configs,
+    records,
+    topics,
+)
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.health_causes import HealthCause
+from partitions.protocol.records import Codec, Record, build_batch
 from partitions.testing import SimCluster
 from partitions.testing.client import SimClient
 from partitions.testing.command import SimCommand

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.settings.brokers import DEFAULT_REPLICATION_FACTOR
-from partitions.broker import component_settings
-from partitions.client import configs
-from partitions.client.configs import ConfigOwnerType
+from metadata.cluster.settings.brokers import DEFAULT_REPLICATION_FACTOR
+from partitions.broker.assembly import component_settings
+from partitions.clients.kafka import configs
+from partitions.clients.kafka.configs import ConfigOwnerType
 from partitions.testing import SimCluster
 from partitions.testing.copies import check_copies, settle
-from tests.partitions.storage.kit import batch
+from tests.partitions.broker.storage.kit import batch
 from tests.waiting import run_until
 
 pytestmark = pytest.mark.sim

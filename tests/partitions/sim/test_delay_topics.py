@@ -7,21 +7,21 @@ from random import Random
 
 import pytest
 
-from partitions.api.data.deliveries import DelayedDeliveries
-from partitions.api.data.transactional_batches import TransactionalBatches
-from partitions.client import NO_RETRY, ClientError, configs, delays
-from partitions.delays.delivery import STEP_RECORDS_MAX, PartitionDelivery
-from partitions.delays.replicas import DelayPartitions
-from partitions.errors import ErrorCode
-from partitions.records import Codec, Record, build_batch
-from partitions.registry.records import SchemaValue, schema
-from partitions.security import AllowAll, Operation, topic_resource
-from partitions.storage.states import producers
-from partitions.storage.states.deliveries import delay_producer_id
+from partitions.broker.api.data.deliveries import DelayedDeliveries
+from partitions.broker.api.data.transactional_batches import TransactionalBatches
+from partitions.broker.delays.delivery import STEP_RECORDS_MAX, PartitionDelivery
+from partitions.broker.delays.replicas import DelayPartitions
+from partitions.broker.security import AllowAll, Operation, topic_resource
+from partitions.broker.storage.states import producers
+from partitions.broker.storage.states.deliveries import delay_producer_id
+from partitions.clients.kafka import NO_RETRY, ClientError, configs, delays
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Codec, Record, build_batch
+from partitions.protocol.schemas.records import SchemaValue, schema
 from partitions.testing import SimCluster
 from partitions.testing.consumer import visible
 from partitions.testing.logs import quiet_logs
-from tests.partitions.registry.kit import mirror
+from tests.partitions.clients.registry.kit import mirror
 from tests.waiting import run_until
 
 pytestmark = pytest.mark.sim

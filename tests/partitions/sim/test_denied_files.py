@@ -8,10 +8,10 @@ import pytest
 
 from partitions.testing.logs import quiet_logs
 from raftlog.errors import RaftError
-from tests.partitions.recover.damaged import BATCHES, SPAN, Damaged, write
-from tests.partitions.recover.kit import content
-from tests.partitions.recover.test_salvage import offsets_of
-from tests.partitions.replicas.test_returning import denied
+from tests.partitions.broker.recover.damaged import BATCHES, SPAN, Damaged, write
+from tests.partitions.broker.recover.kit import content
+from tests.partitions.broker.recover.test_salvage import offsets_of
+from tests.partitions.broker.replicas.test_returning import denied
 from tests.soak import first
 
 ENDINGS = [".raft", ".wal", "metadata/snapshot", ".index", "/partitions", "/metadata", "/wal", ""]

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from partitions import wire
-from partitions.errors import ErrorCode
-from partitions.records import Record, build_batch
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.copies import settle

@@ -7,10 +7,10 @@ from contextlib import nullcontext
 import pytest
 
 from jepsen.simulated.swarm.commands import complaints
-from partitions.broker.operations import facts_of
-from partitions.client import ClientError, TopicPartition, offsets
-from partitions.ops.health import readiness
-from partitions.records import Record, build_batch
+from partitions.broker.assembly.operations import facts_of
+from partitions.broker.ops.health import readiness
+from partitions.clients.kafka import ClientError, TopicPartition, offsets
+from partitions.protocol.records import Record, build_batch
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.reassignment_kit import TOPIC
 from tests.partitions.sim.stories import assert_catches, wait, with_partition, within

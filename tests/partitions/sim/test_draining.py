@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from metadata.quorum.controller_operations import ALTER_CONFIGS
-from partitions.api import ControllerReply
-from partitions.errors import ErrorCode
-from partitions.replicas import preferred_leaders
-from partitions.replicas.draining import hand_over
+from metadata.cluster.quorum.controller_operations import ALTER_CONFIGS
+from partitions.broker.api import ControllerReply
+from partitions.broker.replicas import preferred_leaders
+from partitions.broker.replicas.draining import hand_over
+from partitions.protocol.errors import ErrorCode
 from partitions.testing import SimCluster
 from raftlog.engine import Engine, Group
 from raftlog.types import ReplicaId, Role

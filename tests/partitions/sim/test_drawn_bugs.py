@@ -11,10 +11,13 @@ import pytest
 
 from jepsen.simulated.plan import SimulationPlan
 from jepsen.simulated.run import SimulatedRun
-from partitions.broker.protected import OF_ONE_COORDINATOR
-from partitions.coordinators.runtime import coordinators, guard
-from partitions.coordinators.runtime.coordinator import CoordinatorState, PartitionCoordinator
-from partitions.errors import ErrorCode
+from partitions.broker.assembly.protected import OF_ONE_COORDINATOR
+from partitions.broker.coordinators.runtime import coordinators, guard
+from partitions.broker.coordinators.runtime.coordinator import (
+    CoordinatorState,
+    PartitionCoordinator,
+)
+from partitions.protocol.errors import ErrorCode
 from partitions.testing.logs import quiet_logs
 from raftlog.boundary import watching
 

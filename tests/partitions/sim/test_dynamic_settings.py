@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.settings import TOPIC_CONFIGS
-from metadata.settings.definition import Scope, Whole
+from metadata.cluster.settings import TOPIC_CONFIGS
+from metadata.cluster.settings.definition import Scope, Whole
 from partitions.testing import SimCluster
+from tests.partitions.broker.storage.kit import batch
 from tests.partitions.sim.settings_kit import BROKER, SETTLE_US, TOPIC, succeed
-from tests.partitions.storage.kit import batch
 
 
 def in_force(cluster: SimCluster, name: str) -> dict[int, str | None]:

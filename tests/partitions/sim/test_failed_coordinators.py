@@ -7,17 +7,17 @@ from itertools import pairwise
 
 import pytest
 
-from partitions.client import NO_RETRY, ClientError, TopicPartition, offsets
-from partitions.coordinators.groups.classic.group import ClassicGroup
-from partitions.coordinators.groups.coordinator import GroupCoordinator
-from partitions.coordinators.runtime import coordinators
-from partitions.coordinators.runtime.appending import Appender
-from partitions.coordinators.runtime.open_changes import OpenChanges
-from partitions.coordinators.transactions.markers import MarkerSender
-from partitions.internal_topics import CONSUMER_OFFSETS
-from partitions.replicas import preferred_leaders
+from partitions.broker.coordinators.groups.classic.group import ClassicGroup
+from partitions.broker.coordinators.groups.coordinator import GroupCoordinator
+from partitions.broker.coordinators.runtime import coordinators
+from partitions.broker.coordinators.runtime.appending import Appender
+from partitions.broker.coordinators.runtime.open_changes import OpenChanges
+from partitions.broker.coordinators.transactions.markers import MarkerSender
+from partitions.broker.replicas import preferred_leaders
+from partitions.clients.kafka import NO_RETRY, ClientError, TopicPartition, offsets
+from partitions.clients.tools.admin import broker_views, health
+from partitions.protocol.internal_topics import CONSUMER_OFFSETS
 from partitions.testing import SimCluster
-from partitions.tools.admin import broker_views, health
 from raftlog.boundary import watching
 
 PARTITION = TopicPartition("t", 0)

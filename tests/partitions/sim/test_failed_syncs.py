@@ -9,8 +9,8 @@ from random import Random
 import pytest
 
 from jepsen.mutants import MUTANTS
-from partitions.client import ClientError
-from partitions.recover import audit
+from partitions.broker.recover import audit
+from partitions.clients.kafka import ClientError
 from partitions.testing import SimCluster, SimConsumer
 from raftlog.disk.peer_rounds import PeerRound, write_rounds
 from raftlog.errors import DiskFailed

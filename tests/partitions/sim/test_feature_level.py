@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from metadata.cluster.feature_levels import LARGE_DATA, LEVEL_FEATURE
-from metadata.quorum import client as registering
-from metadata.quorum import controller
-from partitions.client import ClientError
-from partitions.errors import ErrorCode
+from metadata.cluster.quorum import client as registering
+from metadata.cluster.quorum import controller
+from partitions.clients.kafka import ClientError
+from partitions.protocol.errors import ErrorCode
 from partitions.testing import SimCluster
 from partitions.testing.client import SimClient
 from tests.metadata.cluster.samples import FORMER_FEATURES

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from partitions.replicas.replica import PartitionReplica
+from partitions.broker.replicas.replica import PartitionReplica
 from tests.partitions.sim.topic_kit import (
     BATCHES,
     SECOND_US,

@@ -6,10 +6,11 @@ from random import Random
 
 import pytest
 
-from metadata.quorum.client import BrokerLifecycle
-from partitions import wire
-from partitions.client import CONTROLLER, ClientError
-from partitions.storage import LogConfig, PartitionLog
+from metadata.cluster.quorum.client import BrokerLifecycle
+from partitions.broker.storage import PartitionLog
+from partitions.clients.kafka import CONTROLLER, ClientError
+from partitions.protocol import wire
+from partitions.protocol.log_config import LogConfig
 from partitions.testing import SimCluster
 from raftlog.testing.disk import VirtualDisk
 from raftlog.types import (

@@ -8,8 +8,8 @@ from unittest.mock import patch
 
 import pytest
 
-from metadata.quorum.disk_reports import KnownDisks
-from partitions.broker.operations import facts_of
+from metadata.cluster.quorum.disk_reports import KnownDisks
+from partitions.broker.assembly.operations import facts_of
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.client import SimClient

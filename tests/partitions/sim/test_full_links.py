@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from partitions.ops import raft_metrics
+from partitions.broker.ops import raft_metrics
 from partitions.testing import SimCluster
 from raftlog.core import send_budget
 from tests.partitions.kit import batch_of

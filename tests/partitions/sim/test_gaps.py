@@ -7,18 +7,19 @@ from typing import NamedTuple
 
 import pytest
 
-from metadata.settings.tiering import ENABLE, URL
-from partitions import wire
-from partitions.api.data.fetch_ends import (
+from metadata.cluster.settings.tiering import ENABLE, URL
+from partitions.broker.api.data.fetch_ends import (
     DECODED_RECORDS_MAX,
     SEARCHED_BYTES_MAX,
     EarlierBatchSearch,
 )
-from partitions.client import NodeDestination, TopicPartition, configs, imports, results
-from partitions.client.configs import ConfigOwnerType
-from partitions.client.offsets import EARLIEST
-from partitions.copy.batches import read_chunk
-from partitions.records import (
+from partitions.broker.storage import PartitionLog
+from partitions.clients.copy.batches import read_chunk
+from partitions.clients.kafka import NodeDestination, TopicPartition, configs, imports, results
+from partitions.clients.kafka.configs import ConfigOwnerType
+from partitions.clients.kafka.offsets import EARLIEST
+from partitions.protocol import wire
+from partitions.protocol.records import (
     ControlType,
     EndTxnMarker,
     Record,
@@ -28,12 +29,11 @@ from partitions.records import (
     split_batches,
     stamp,
 )
-from partitions.records.imported import SPAN_MAX
-from partitions.storage import PartitionLog
+from partitions.protocol.records.imported import SPAN_MAX
 from partitions.testing import SimCluster
 from partitions.testing.copies import check_loops
 from raftlog.testing.reactor import EPOCH_MS
-from tests.partitions.api.requests import fetch
+from tests.partitions.broker.api.requests import fetch
 
 WAIT_MS = 500
 LARGE = 5000

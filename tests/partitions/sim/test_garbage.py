@@ -14,7 +14,12 @@ from tests.partitions.kit import batch_of
 from tests.partitions.sim.test_transactions import ONE_PARTITION, batch
 
 REQUESTS = 100
-BROKERS = ("partitions.api.", "partitions.replicas.", "partitions.server.", "raftlog.engine.")
+BROKERS = (
+    "partitions.broker.api.",
+    "partitions.broker.replicas.",
+    "partitions.broker.server.",
+    "raftlog.engine.",
+)
 
 
 def garbage_of(cluster: SimCluster, work) -> Counter[str]:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.health_causes import HealthCause
-from partitions.ops.group_sources import ANSWER_US, LOOK_US, of_sources
+from partitions.broker.ops.group_sources import ANSWER_US, LOOK_US, of_sources
+from partitions.protocol.health_causes import HealthCause
 from partitions.testing import SimCluster
-from tests.partitions.security import group_mutants
+from tests.partitions.broker.security import group_mutants
 
 OAUTH = {
     "sasl.enabled.mechanisms": "OAUTHBEARER",

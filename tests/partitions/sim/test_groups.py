@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from metadata.quorum import position
-from partitions.client import NO_RETRY, ClientError, TopicPartition, offsets
-from partitions.coordinators.groups.coordinator import GroupCoordinator
-from partitions.coordinators.groups.coordinators import GroupCoordinators
-from partitions.errors import KafkaError
-from partitions.internal_topics import CONSUMER_OFFSETS
+from metadata.cluster.quorum import position
+from partitions.broker.coordinators.groups.coordinator import GroupCoordinator
+from partitions.broker.coordinators.groups.coordinators import GroupCoordinators
+from partitions.clients.kafka import NO_RETRY, ClientError, TopicPartition, offsets
+from partitions.protocol.errors import KafkaError
+from partitions.protocol.internal_topics import CONSUMER_OFFSETS
 from partitions.testing import SimBroker, SimClient, SimCluster
 from partitions.testing.copies import settle
 

@@ -7,13 +7,13 @@ from collections import Counter
 import pytest
 
 from bench import many_brokers
-from partitions.client import topics
-from partitions.replicas import preferred_leaders, sweep
-from partitions.replicas.draining import hand_over
-from partitions.replicas.draining.hand_over import Draining
-from partitions.replicas.preferred_leaders import PreferredLeaders
-from partitions.replicas.retention import RetentionSweep
-from partitions.replicas.times import TimeKeeper
+from partitions.broker.replicas import preferred_leaders, sweep
+from partitions.broker.replicas.draining import hand_over
+from partitions.broker.replicas.draining.hand_over import Draining
+from partitions.broker.replicas.preferred_leaders import PreferredLeaders
+from partitions.broker.replicas.retention import RetentionSweep
+from partitions.broker.replicas.times import TimeKeeper
+from partitions.clients.kafka import topics
 from partitions.testing import SimCluster
 from partitions.testing.logs import quiet_logs
 

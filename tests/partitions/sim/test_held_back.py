@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from partitions.health_causes import HealthCause
+from partitions.protocol.health_causes import HealthCause
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.stories import US, within
 from tests.partitions.sim.test_draining import leaders, started

@@ -10,18 +10,18 @@ from jepsen.mutants import MUTANTS
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.histories import CloneScript, RestoreDraw, RestoreScript
 from metadata.cluster.feature_levels import TIMELINES
-from metadata.quorum import controller
-from partitions import wire
-from partitions.client import pending_operations
-from partitions.errors import ErrorCode
-from partitions.records import Record, build_batch
-from partitions.recover import examine
-from partitions.recover.restoring import plan_restore, restore
+from metadata.cluster.quorum import controller
+from partitions.broker.recover import examine
+from partitions.broker.recover.restoring import plan_restore, restore
+from partitions.clients.kafka import pending_operations
+from partitions.clients.tools.admin import brokers, cluster_description, log_dirs
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
 from partitions.testing.copies import Violation, check_copies, settle
 from partitions.testing.network import address_of
 from partitions.testing.reading import visible
-from partitions.tools.admin import brokers, cluster_description, log_dirs
 from raftlog.codec import encode
 from raftlog.disk import peer_rounds, stale_directory
 from raftlog.engine.network import first_vote, frames

@@ -6,10 +6,10 @@ from contextlib import suppress
 
 import pytest
 
-from partitions.broker.operations import facts_of
-from partitions.client import ClientError
-from partitions.health_causes import HealthCause
-from partitions.ops.health import readiness
+from partitions.broker.assembly.operations import facts_of
+from partitions.broker.ops.health import readiness
+from partitions.clients.kafka import ClientError
+from partitions.protocol.health_causes import HealthCause
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.reassignment_kit import TOPIC
 from tests.partitions.sim.stories import US, assert_catches, wait, with_partition, within

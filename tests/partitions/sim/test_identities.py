@@ -17,8 +17,8 @@ from raftlog.engine.network.refusals import PeerRefusal
 from raftlog.errors import CorruptLog
 from raftlog.testing.disk import VirtualDisk
 from raftlog.wal import Wal
+from tests.partitions.broker.storage.kit import batch
 from tests.partitions.sim.stories import assert_catches
-from tests.partitions.storage.kit import batch
 
 US = 1_000_000
 

@@ -8,8 +8,8 @@ import pytest
 
 from metadata.cluster.records import Acl
 from metadata.cluster.scram_credentials import ScramMechanism, credential
-from partitions import wire
-from partitions.client import (
+from partitions.broker.replicas.replica import PartitionReplica
+from partitions.clients.kafka import (
     ClientError,
     TopicPartition,
     compaction,
@@ -20,17 +20,17 @@ from partitions.client import (
     topics,
     users,
 )
-from partitions.client.configs import ConfigOwnerType
-from partitions.client.groups import progress
-from partitions.client.groups.descriptions import GroupProtocol
-from partitions.client.groups.share_consumer import ACCEPT, ShareConsumer
-from partitions.client.imports import SOURCE, Filled, ImportPiece
-from partitions.records import Record, build_batch, imported, iter_records, split_batches
-from partitions.replicas.replica import PartitionReplica
+from partitions.clients.kafka.configs import ConfigOwnerType
+from partitions.clients.kafka.groups import progress
+from partitions.clients.kafka.groups.descriptions import GroupProtocol
+from partitions.clients.kafka.groups.share_consumer import ACCEPT, ShareConsumer
+from partitions.clients.kafka.imports import SOURCE, Filled, ImportPiece
+from partitions.protocol import wire
+from partitions.protocol.records import Record, build_batch, imported, iter_records, split_batches
 from partitions.testing import SimCluster
 from partitions.testing.copies import check_copies, settle
 from raftlog.testing.reactor import EPOCH_MS
-from tests.partitions.tools.admin.test_tiering import SETTINGS, allow_only
+from tests.partitions.clients.tools.admin.test_tiering import SETTINGS, allow_only
 from tests.soak import first
 from tests.waiting import run_until
 
@@ -278,7 +278,7 @@ def keeps_producers(monkeypatch):
 def repeats(monkeypatch):
     real = imported.continuation
     monkeypatch.setattr(
-        "partitions.api.data.import_batches.continuation",
+        "partitions.broker.api.data.import_batches.continuation",
         lambda log_end, offset, *piece: real(min(log_end, offset), offset, *piece),
     )
 
@@ -291,8 +291,10 @@ def answers_before_the_commit(monkeypatch):
 
 
 def shows_long_empty_batches(monkeypatch):
-    monkeypatch.setattr("partitions.storage.reading.condensed", bytes)
-    monkeypatch.setattr("partitions.replicas.replica.is_one_empty_batch", lambda batches: False)
+    monkeypatch.setattr("partitions.broker.storage.reading.condensed", bytes)
+    monkeypatch.setattr(
+        "partitions.broker.replicas.replica.is_one_empty_batch", lambda batches: False
+    )
 
 
 @pytest.mark.guard
@@ -309,7 +311,7 @@ def test_mutants_of_the_copy_are_caught(mutant, monkeypatch):
 def test_a_silent_gap_is_caught(monkeypatch):
     real = imported.continuation
     monkeypatch.setattr(
-        "partitions.api.data.import_batches.continuation",
+        "partitions.broker.api.data.import_batches.continuation",
         lambda log_end, offset, *piece: real(log_end, min(log_end, offset), *piece),
     )
     with pytest.raises(pytest.fail.Exception, match="DID NOT RAISE"):

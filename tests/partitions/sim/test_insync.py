@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from partitions.client import ClientError
-from partitions.errors import ErrorCode, KafkaError
-from partitions.records import parse_header
-from partitions.replicas.interface import AppendOutcome
-from partitions.replicas.isr import IsrTracker
-from partitions.replicas.min_insync import LAG_TIME_US, InsyncGate
-from partitions.replicas.replica import PartitionReplica
+from partitions.broker.replicas.interface import AppendOutcome
+from partitions.broker.replicas.isr import IsrTracker
+from partitions.broker.replicas.min_insync import LAG_TIME_US, InsyncGate
+from partitions.broker.replicas.replica import PartitionReplica
+from partitions.clients.kafka import ClientError
+from partitions.protocol.errors import ErrorCode, KafkaError
+from partitions.protocol.records import parse_header
 from partitions.testing import SimBroker, SimClient, SimCluster
 from raftlog.engine.transfer_backoff import TransferBackoff
 from raftlog.testing.reactor import VirtualReactor

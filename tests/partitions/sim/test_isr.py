@@ -5,16 +5,16 @@ from __future__ import annotations
 import pytest
 
 from jepsen.simulated.mistakes import until
-from partitions import wire
-from partitions.client import NodeDestination
-from partitions.replicas.draining.conditions import BrokerConditions
-from partitions.replicas.draining.slow_disk import SLOW_AFTER_US
-from partitions.replicas.isr import FIRST_ANSWER_US, LOOK_US, IsrTracker
-from partitions.replicas.redundancy import is_in_sync
+from partitions.broker.replicas.draining.conditions import BrokerConditions
+from partitions.broker.replicas.draining.slow_disk import SLOW_AFTER_US
+from partitions.broker.replicas.isr import FIRST_ANSWER_US, LOOK_US, IsrTracker
+from partitions.broker.replicas.redundancy import is_in_sync
+from partitions.clients.kafka import NodeDestination
+from partitions.protocol import wire
 from partitions.testing import SimCluster
 from partitions.testing.network import US
 from raftlog.engine.network import links
-from tests.partitions.storage.kit import batch
+from tests.partitions.broker.storage.kit import batch
 
 LAG_US = 4 * US
 

@@ -6,14 +6,15 @@ from dataclasses import replace
 
 import pytest
 
-from partitions.records import parse_header
-from partitions.replicas.creation import PARTITIONS_DIRECTORY
-from partitions.storage import removal
-from partitions.storage.log import saved_states
+from partitions.broker.replicas.creation import PARTITIONS_DIRECTORY
+from partitions.broker.storage import removal
+from partitions.broker.storage.log import saved_states
+from partitions.protocol.records import parse_header
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from raftlog.engine.pacing import log_reads
 from raftlog.testing.disk import PowerCut
+from tests.partitions.broker.storage.kit import batch
 from tests.partitions.sim.test_compacted_followers import (
     caught_up,
     compact_on,
@@ -22,7 +23,6 @@ from tests.partitions.sim.test_compacted_followers import (
     write,
 )
 from tests.partitions.sim.topic_kit import SECOND_US, SMALL, TOPIC, leader_of
-from tests.partitions.storage.kit import batch
 from tests.soak import first
 from tests.waiting import run_until
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 
 import pytest
 
-from partitions import wire
-from partitions.errors import ErrorCode
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
 from partitions.testing import SimClient, SimCluster
 from partitions.testing.leader_visibility import check_healed
 from partitions.testing.network import address_of

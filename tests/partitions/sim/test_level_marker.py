@@ -9,10 +9,10 @@ import pytest
 from metadata.cluster.codec import encode_entry
 from metadata.cluster.errors import UnknownRecord
 from metadata.cluster.feature_levels import LEVEL_FEATURE, LEVEL_MAX, directory_version
+from metadata.cluster.quorum import controller
+from metadata.cluster.quorum.replica import MetadataReplica
 from metadata.cluster.records import ClusterCreated, FeatureLevelSet
-from metadata.quorum import controller
-from metadata.quorum.replica import MetadataReplica
-from partitions.broker.level_marker import BrokerLevelMarker
+from partitions.broker.assembly.level_marker import BrokerLevelMarker
 from partitions.testing import SimCluster
 from partitions.testing.broker import CLUSTER_ID
 from raftlog.codec import decode

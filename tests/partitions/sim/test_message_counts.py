@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from partitions.records import Record, build_batch
+from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
 from raftlog.codec import decode
 from raftlog.engine import Engine

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.replicas.mount import OUTER_MARKER
+from partitions.broker.replicas.mount import OUTER_MARKER
 from partitions.testing import SimCluster
 from partitions.testing.network import US
 from raftlog.errors import Inaccessible

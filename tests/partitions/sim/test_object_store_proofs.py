@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.settings.tiering import ENABLE, URL
-from partitions.client import ClientError, configs
-from partitions.client.configs import ConfigOwnerType
+from metadata.cluster.settings.tiering import ENABLE, URL
+from partitions.broker.storage.remote.folders import marker_key
+from partitions.clients.kafka import ClientError, configs
+from partitions.clients.kafka.configs import ConfigOwnerType
 from partitions.object_stores.seam import BytesContent, ObjectStoreDenied, ObjectStoreError
-from partitions.storage.remote.folders import marker_key
 from partitions.testing import SimCluster
 from partitions.testing.broker import CLUSTER_ID
 from partitions.testing.object_store import Fate, MemoryBucket

@@ -8,16 +8,17 @@ from typing import Any
 import pytest
 import structlog
 
-from partitions import recover, wire
-from partitions.errors import ErrorCode
-from partitions.replicas.directories import partition_directories
+from partitions.broker import recover
+from partitions.broker.replicas.directories import partition_directories
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
 from partitions.testing import SimCluster
 from partitions.testing.consumer import SimConsumer
 from partitions.testing.copies import check_copies, settle
 from raftlog.disk.segments import RaftSegment
 from raftlog.errors import CorruptLog
 from raftlog.types import METADATA_GROUP
-from tests.partitions.recover import kit
+from tests.partitions.broker.recover import kit
 from tests.partitions.sim.topic_kit import (
     BATCHES,
     SCRUBBING,

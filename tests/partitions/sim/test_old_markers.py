@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.client import TopicPartition, offsets
-from partitions.internal_topics import CONSUMER_OFFSETS
-from partitions.records import split_batches
+from partitions.clients.kafka import TopicPartition, offsets
+from partitions.protocol.internal_topics import CONSUMER_OFFSETS
+from partitions.protocol.records import split_batches
 from partitions.testing import SimCluster
 from partitions.testing.transactions import SimCommitter
 from tests.partitions.sim.topic_kit import SECOND_US

@@ -4,22 +4,22 @@ from __future__ import annotations
 
 import pytest
 
-from partitions import wire
-from partitions.broker.operations import facts_of, sources_of
-from partitions.client import ANY, CoordinatorDestination, TopicPartition, offsets
-from partitions.internal_topics import CONSUMER_OFFSETS
-from partitions.ops import groups, partition_metrics
-from partitions.ops.collector import prepare, scrape
-from partitions.ops.exported_metrics import METRICS
-from partitions.ops.health import readiness
-from partitions.ops.requests import RequestCounters
-from partitions.ops.sources import ConnectionStatistics, Sources
-from partitions.replicas import watermark_calls
+from partitions.broker.assembly.operations import facts_of, sources_of
+from partitions.broker.ops import groups, partition_metrics
+from partitions.broker.ops.collector import prepare, scrape
+from partitions.broker.ops.exported_metrics import METRICS
+from partitions.broker.ops.health import readiness
+from partitions.broker.ops.requests import RequestCounters
+from partitions.broker.ops.sources import ConnectionStatistics, Sources
+from partitions.broker.replicas import watermark_calls
+from partitions.clients.kafka import ANY, CoordinatorDestination, TopicPartition, offsets
+from partitions.protocol import wire
+from partitions.protocol.internal_topics import CONSUMER_OFFSETS
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.copies import settle
+from tests.partitions.broker.ops.strict import Family, parse
 from tests.partitions.kit import batch_of
-from tests.partitions.ops.strict import Family, parse
 from tests.partitions.sim.topic_kit import BATCHES, SECOND_US, TOPIC, leader_of, started
 
 NOBODY = ConnectionStatistics(*len(ConnectionStatistics._fields) * [0])

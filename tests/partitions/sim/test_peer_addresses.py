@@ -5,9 +5,9 @@ from __future__ import annotations
 from random import Random
 from types import SimpleNamespace
 
-from metadata.settings import load_settings
-from partitions.broker.directory import PeerAddresses
-from partitions.ops.warnings import of_addresses
+from metadata.cluster.settings import load_settings
+from partitions.broker.assembly.directory import PeerAddresses
+from partitions.broker.ops.warnings import of_addresses
 from partitions.testing.broker import SETTINGS
 from raftlog.disk.properties import Properties, Voter
 from raftlog.testing import VirtualDisk

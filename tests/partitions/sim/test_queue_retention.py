@@ -7,13 +7,19 @@ from contextlib import suppress
 import pytest
 
 from jepsen.mutants import MUTANTS
-from partitions import wire
-from partitions.client import ClientError, CoordinatorDestination, TopicPartition, configs, offsets
-from partitions.client.groups import resets
-from partitions.client.groups.descriptions import GroupProtocol
-from partitions.coordinators.groups.coordinators import GroupCoordinators
-from partitions.errors import ErrorCode, KafkaError
-from partitions.records import Record, build_batch
+from partitions.broker.coordinators.groups.coordinators import GroupCoordinators
+from partitions.clients.kafka import (
+    ClientError,
+    CoordinatorDestination,
+    TopicPartition,
+    configs,
+    offsets,
+)
+from partitions.clients.kafka.groups import resets
+from partitions.clients.kafka.groups.descriptions import GroupProtocol
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode, KafkaError
+from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
 from raftlog.testing import reactor
 

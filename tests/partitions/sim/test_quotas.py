@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from partitions import wire
-from partitions.errors import ErrorCode
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
 from partitions.testing import SimCluster
 from tests.partitions.sim.topic_kit import ask
 

@@ -8,10 +8,10 @@ import pytest
 
 from metadata import rpc
 from metadata.cluster.image import MetadataImage, Partition
-from metadata.quorum.controller_operations import REMOVE_BROKER
-from partitions import wire
-from partitions.broker.broker import Broker
-from partitions.replicas.assignments import AssignedReplicas
+from metadata.cluster.quorum.controller_operations import REMOVE_BROKER
+from partitions.broker.assembly.broker import Broker
+from partitions.broker.replicas.assignments import AssignedReplicas
+from partitions.protocol import wire
 from partitions.testing import SimCluster
 from partitions.testing.client import SimClient
 from partitions.testing.network import address_of
@@ -19,11 +19,11 @@ from raftlog.core import members_of
 from raftlog.engine import snapshot_transfer
 from raftlog.types import ReplicaId
 from tests.partitions.kit import batch_of
+from tests.partitions.protocol.wire.bodies import classes_of
 from tests.partitions.sim.reassignment_kit import STEP_US, TOPIC, read, settled
 from tests.partitions.sim.test_compacted_followers import compact_on, write
 from tests.partitions.sim.test_draining import drain
 from tests.partitions.sim.topic_kit import SMALL
-from tests.partitions.wire.bodies import classes_of
 from tests.waiting import sleep_until
 
 SECOND_US = 1_000_000

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 import pytest
 
 from metadata.cluster.image import MetadataImage
-from partitions import recover
-from partitions.recover import RecoveryReport, forcing
+from partitions.broker import recover
+from partitions.broker.recover import RecoveryReport, forcing
 from partitions.testing import SimBroker, SimClient, SimCluster
 from partitions.testing.consumer import SimConsumer
 from raftlog.disk import forced_recovery

@@ -6,11 +6,11 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from partitions.client import ClientError
-from partitions.errors import ErrorCode
-from partitions.records import Record, build_batch
-from partitions.records.header import ATTRIBUTES_AT
-from partitions.records.validation import write_crc
+from partitions.clients.kafka import ClientError
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Record, build_batch
+from partitions.protocol.records.header import ATTRIBUTES_AT
+from partitions.protocol.records.validation import write_crc
 from partitions.testing import SimCluster, SimConsumer
 from partitions.testing.client import ProducerIdentity
 from partitions.testing.transactions import TransactionalProducer

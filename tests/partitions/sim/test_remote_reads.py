@@ -6,26 +6,26 @@ import pytest
 
 from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.system import SimSystem
-from metadata.settings.tiering import ENABLE, URL
-from partitions import wire
-from partitions.api.data.list_offsets import EARLIEST, MAX_TIMESTAMP
-from partitions.client import NodeDestination, configs
-from partitions.client.configs import ConfigOwnerType
-from partitions.errors import ErrorCode
+from metadata.cluster.settings.tiering import ENABLE, URL
+from partitions.broker.api.data.list_offsets import EARLIEST, MAX_TIMESTAMP
+from partitions.broker.storage.remote.downloads import STALLED_US
+from partitions.broker.storage.remote.folders import partition_prefix
+from partitions.broker.storage.remote.objects import Packer
+from partitions.broker.storage.remote.reader import RETRY_US
+from partitions.clients.kafka import NodeDestination, configs
+from partitions.clients.kafka.configs import ConfigOwnerType
 from partitions.object_stores.seam import ObjectStoreUnavailable
-from partitions.records import split_batches
-from partitions.storage.remote.downloads import STALLED_US
-from partitions.storage.remote.folders import partition_prefix
-from partitions.storage.remote.objects import Packer
-from partitions.storage.remote.reader import RETRY_US
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import split_batches
 from partitions.testing import SimCluster
 from partitions.testing.broker import CLUSTER_ID
 from partitions.testing.copies import check_copies, settle
 from partitions.testing.network import US
 from partitions.testing.object_store import Fate
-from tests.partitions.api.requests import fetch
+from tests.partitions.broker.api.requests import fetch
+from tests.partitions.broker.storage.kit import batch
 from tests.partitions.sim.test_share_groups import insist
-from tests.partitions.storage.kit import batch
 
 SETTINGS = {ENABLE: "true", "remote.log.copy.disable": "true", "segment.bytes": "20000"}
 

@@ -7,8 +7,13 @@ from random import Random
 
 import pytest
 
-from partitions import recover
-from partitions.client import (
+from partitions.broker import recover
+from partitions.broker.coordinators.groups.rewinds import PATIENCE_US, Rewinds
+from partitions.broker.coordinators.groups.share.state_records import ShareSnapshot
+from partitions.broker.coordinators.runtime.loading import Loader
+from partitions.broker.coordinators.transactions.coordinator import TransactionCoordinator
+from partitions.broker.replicas.replica import PartitionReplica
+from partitions.clients.kafka import (
     ClientError,
     CoordinatorDestination,
     LeaderDestination,
@@ -17,15 +22,10 @@ from partitions.client import (
     offsets,
     pending_operations,
 )
-from partitions.client.groups import progress, resets
-from partitions.client.groups.descriptions import GroupProtocol
-from partitions.client.groups.share_consumer import ACCEPT, ClientShareSession, PartitionId
-from partitions.coordinators.groups.rewinds import PATIENCE_US, Rewinds
-from partitions.coordinators.groups.share.state_records import ShareSnapshot
-from partitions.coordinators.runtime.loading import Loader
-from partitions.coordinators.transactions.coordinator import TransactionCoordinator
-from partitions.internal_topics import CONSUMER_OFFSETS, TRANSACTION_STATE
-from partitions.replicas.replica import PartitionReplica
+from partitions.clients.kafka.groups import progress, resets
+from partitions.clients.kafka.groups.descriptions import GroupProtocol
+from partitions.clients.kafka.groups.share_consumer import ACCEPT, ClientShareSession, PartitionId
+from partitions.protocol.internal_topics import CONSUMER_OFFSETS, TRANSACTION_STATE
 from partitions.testing import SimCluster
 from partitions.testing.consumer import SimConsumer
 from partitions.testing.logs import quiet_logs

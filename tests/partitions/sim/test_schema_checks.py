@@ -6,15 +6,15 @@ from collections.abc import Iterator
 
 import pytest
 
-from partitions.api.data import schema_checks
-from partitions.client import NO_RETRY, ClientError
-from partitions.errors import ErrorCode
-from partitions.records import Codec, Record, build_batch, iter_records, split_batches
-from partitions.registry import records
-from partitions.registry.records import SchemaValue
+from partitions.broker.api.data import schema_checks
+from partitions.clients.kafka import NO_RETRY, ClientError
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Codec, Record, build_batch, iter_records, split_batches
+from partitions.protocol.schemas import records
+from partitions.protocol.schemas.records import SchemaValue
 from partitions.testing import SimCluster
 from partitions.testing.logs import quiet_logs
-from tests.partitions.registry.kit import SECOND_US, TOPIC, Instance, mirror, started
+from tests.partitions.clients.registry.kit import SECOND_US, TOPIC, Instance, mirror, started
 
 pytestmark = pytest.mark.sim
 VALUES = {"confluent.value.schema.validation": "true"}

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from metadata.cluster.feature_levels import LARGE_DATA, LEVEL_FEATURE
-from metadata.quorum import controller
-from partitions.broker import log_scrubbing
-from partitions.records import Record, build_batch
-from partitions.storage import sidecar
-from partitions.storage.snapshot_manifest import MANIFEST_NAME
-from partitions.storage.tables.catalog import CATALOG_NAME
-from partitions.storage.tables.pages import salvage
+from metadata.cluster.quorum import controller
+from partitions.broker.assembly import log_scrubbing
+from partitions.broker.storage import sidecar
+from partitions.broker.storage.snapshot_manifest import MANIFEST_NAME
+from partitions.broker.storage.tables.catalog import CATALOG_NAME
+from partitions.broker.storage.tables.pages import salvage
+from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
 from tests.partitions.sim.settings_kit import BROKER, succeed
 from tests.partitions.sim.test_times import wait

@@ -7,15 +7,21 @@ from contextlib import suppress
 import pytest
 
 from jepsen.mutants import MUTANTS
-from partitions.client import ClientError, LeaderDestination, TopicPartition, configs, records
-from partitions.client.groups.share_consumer import (
+from partitions.clients.kafka import (
+    ClientError,
+    LeaderDestination,
+    TopicPartition,
+    configs,
+    records,
+)
+from partitions.clients.kafka.groups.share_consumer import (
     JOINS,
     RELEASE,
     ClientShareSession,
     PartitionId,
     heartbeat,
 )
-from partitions.records import Record, build_batch
+from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
 from tests.partitions.sim.test_share_groups import group_in
 

@@ -11,11 +11,11 @@ from jepsen.clients.client import AsyncClient, Failed
 from jepsen.clients.members import WorkloadGroup
 from jepsen.simulated.client import PARTITION_OF_KEY, PARTITIONS, TOPIC
 from jepsen.simulated.system import SimSystem
-from metadata.quorum import position
-from partitions import wire
-from partitions.client import ClientError, CoordinatorDestination
-from partitions.client.groups.share_consumer import ShareConsumer
-from partitions.internal_topics import SHARE_GROUP_STATE
+from metadata.cluster.quorum import position
+from partitions.clients.kafka import ClientError, CoordinatorDestination
+from partitions.clients.kafka.groups.share_consumer import ShareConsumer
+from partitions.protocol import wire
+from partitions.protocol.internal_topics import SHARE_GROUP_STATE
 from partitions.testing import SimCluster
 from partitions.testing.copies import settle
 

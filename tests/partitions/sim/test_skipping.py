@@ -9,9 +9,9 @@ from random import Random
 import pytest
 
 from jepsen.mutants import MUTANTS
-from partitions.client import ClientError, TopicPartition, offsets, topics
-from partitions.internal_topics import CONSUMER_OFFSETS
-from partitions.records import iter_records, split_batches
+from partitions.clients.kafka import ClientError, TopicPartition, offsets, topics
+from partitions.protocol.internal_topics import CONSUMER_OFFSETS
+from partitions.protocol.records import iter_records, split_batches
 from partitions.testing import SimCluster
 from raftlog.testing import reactor
 from tests.partitions.kit import batch_of

@@ -8,9 +8,9 @@ import pytest
 
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.slow_clients import MIB, QUICK_US, TOPIC, CrowdDraw, SlowClients
-from partitions.records import Record, build_batch
-from partitions.server import RequestBudget
-from partitions.server.host import stalled_clients
+from partitions.broker.server import RequestBudget
+from partitions.broker.server.host import stalled_clients
+from partitions.protocol.records import Record, build_batch
 from partitions.testing.client_links import ClientLink
 from partitions.testing.network import US
 from partitions.testing.serving import LinkedConnection
@@ -106,7 +106,7 @@ def test_a_mutant_that_only_reserves_whole_requests_is_caught(monkeypatch):
 
 
 def test_a_mutant_without_a_bound_is_caught(monkeypatch):
-    monkeypatch.setattr("partitions.server.request_budget._Queue.fits", lambda *_: True)
+    monkeypatch.setattr("partitions.broker.server.request_budget._Queue.fits", lambda *_: True)
     with pytest.raises(AssertionError, match="bytes are held"):
         run(CrowdDraw(30, DEVICE, budget_bytes=16 * MIB))
 

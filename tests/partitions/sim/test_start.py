@@ -11,9 +11,9 @@ import pytest
 from metadata.cluster.codec import encode_entry
 from metadata.cluster.records import ConfigResourceType, ConfigSet
 from partitions.testing import SimCluster
-from tests.partitions.replicas.test_returning import denied
+from tests.partitions.broker.replicas.test_returning import denied
+from tests.partitions.broker.storage.kit import batch
 from tests.partitions.sim.settings_kit import BROKER, TOPIC, succeed
-from tests.partitions.storage.kit import batch
 
 pytestmark = pytest.mark.sim
 

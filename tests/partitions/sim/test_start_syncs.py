@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 
-from partitions.records import Record, build_batch
-from partitions.storage import time_check
+from partitions.broker.storage import time_check
+from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
 from raftlog.testing.disk import VirtualDisk, VirtualFile
 

@@ -12,8 +12,8 @@ from jepsen.simulated.mistakes import until
 from jepsen.simulated.swarm.stop_hooks import QUERY, run_hook
 from metadata.cluster.decisions import Decision, stops
 from metadata.cluster.feature_levels import STOP_RESERVATIONS
-from metadata.quorum import controller, stop_reservations
-from partitions.ops import stopping
+from metadata.cluster.quorum import controller, stop_reservations
+from partitions.broker.ops import stopping
 from partitions.testing import SimCluster
 from partitions.testing.network import US
 

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from partitions import wire
-from partitions.client import ClientError, CoordinatorDestination, KeyType, transactions
-from partitions.client.coordinators import NO_LEADER
-from partitions.client.groups.descriptions import list_all_groups
+from partitions.clients.kafka import ClientError, CoordinatorDestination, KeyType, transactions
+from partitions.clients.kafka.coordinators import NO_LEADER
+from partitions.clients.kafka.groups.descriptions import list_all_groups
+from partitions.clients.tools.admin import draining, groups
+from partitions.clients.tools.admin.queues.lookup import all_queues
+from partitions.clients.tools.admin.reassignments.moving import unregister
+from partitions.clients.tools.errors import ClusterUnavailable
+from partitions.protocol import wire
 from partitions.testing import SimCluster
 from partitions.testing.copies import settle
 from partitions.testing.network import US, address_of
-from partitions.tools.admin import draining, groups
-from partitions.tools.admin.queues.lookup import all_queues
-from partitions.tools.admin.reassignments.moving import unregister
-from partitions.tools.errors import ClusterUnavailable
 
 pytestmark = pytest.mark.sim
 
@@ -153,6 +153,6 @@ def test_a_failed_broker_matters_to_a_listing_only_if_it_may_be_a_coordinator(mo
     async def as_kafka(request):
         request.close()
 
-    monkeypatch.setattr("partitions.client.coordinators.unless_lacking", as_kafka)
+    monkeypatch.setattr("partitions.clients.kafka.coordinators.unless_lacking", as_kafka)
     with pytest.raises(ClientError):  # as for a user from whom the topic is hidden
         cluster.run(list_all_groups(client, without_topic))

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from metadata.quorum.groups import STORE_GROUP
+from metadata.cluster.quorum.groups import STORE_GROUP
 from metadata.store.errors import Compacted, NoSpace, StoreError
 from metadata.store.member import StoreMember
 from metadata.store.operations import Delete, Grant, Operation, Put
@@ -15,7 +15,7 @@ from metadata.store.snapshots import GAP
 from metadata.store.state.untrusted import restored
 from metadata.store.values import StoreLimits
 from metadata.store.writes import Writes
-from partitions import recover
+from partitions.broker import recover
 from partitions.testing import SimCluster
 from raftlog.disk.forced_recovery import TERM_JUMP
 from raftlog.disk.properties import read_properties

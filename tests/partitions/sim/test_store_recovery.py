@@ -10,12 +10,12 @@ from cli.offline.store_recovery import StoreRecoveryOptions, recover_store
 from metadata.store.operations import Put
 from metadata.store.snapshots import GAP
 from metadata.store.stale_snapshots import replayed
-from partitions import recover
-from partitions.recover.store import copy_of_store, saved_parts
+from partitions.broker import recover
+from partitions.broker.recover.store import copy_of_store, saved_parts
 from partitions.testing import SimCluster
 from raftlog.disk.forced_recovery import TERM_JUMP
 from tests.interruptions import Recovery, interrupt_everywhere
-from tests.partitions.recover.kit import DIGITS, WAL_SEGMENT_BYTES, look, write_to
+from tests.partitions.broker.recover.kit import DIGITS, WAL_SEGMENT_BYTES, look, write_to
 from tests.partitions.sim.test_store import value, write
 from tests.partitions.sim.test_store_voters import (  # noqa: F401
     earlier_release,

@@ -9,12 +9,12 @@ import pytest
 
 from jepsen.simulated.store import SETTINGS, follows, use_store
 from metadata.cluster.decisions import brokers as deciding
-from metadata.quorum import controller
-from metadata.quorum.groups import STORE_GROUP
+from metadata.cluster.quorum import controller
+from metadata.cluster.quorum.groups import STORE_GROUP
 from metadata.store.operations import Put
-from partitions.broker import store, store_members
-from partitions.client import ClientError
-from partitions.errors import ErrorCode
+from partitions.broker.assembly import store, store_members
+from partitions.clients.kafka import ClientError
+from partitions.protocol.errors import ErrorCode
 from partitions.testing import SimCluster
 from partitions.testing.cluster import Stuck
 from tests.partitions.sim.test_store import member, value, write

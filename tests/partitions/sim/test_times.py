@@ -7,12 +7,12 @@ from random import Random
 import pytest
 
 from metadata.cluster.feature_levels import LEADER_CLOCK, LEVEL_FEATURE
-from metadata.quorum import controller, position
-from partitions.api.data import record_checks
-from partitions.records import Record, build_batch, parse_header, split_batches
-from partitions.storage import segment, time_check
-from partitions.storage.log import partition_log
-from partitions.storage.states import expiry
+from metadata.cluster.quorum import controller, position
+from partitions.broker.api.data import record_checks
+from partitions.broker.storage import segment, time_check
+from partitions.broker.storage.log import partition_log
+from partitions.broker.storage.states import expiry
+from partitions.protocol.records import Record, build_batch, parse_header, split_batches
 from partitions.testing import SimCluster
 from partitions.testing.timestamps import Timestamps
 from tests.partitions.sim.settings_kit import TOPIC, succeed
@@ -151,7 +151,9 @@ def written_by_level_four(monkeypatch, **configs):
         for module in (record_checks, partition_log, segment):
             former.setattr(module, "hides_time", lambda header: False)
         former.setattr(record_checks, "_with_latest", lambda batch, header, _: (batch, header))
-        former.setattr("partitions.storage.compaction.filtering.hides_time", lambda header: False)
+        former.setattr(
+            "partitions.broker.storage.compaction.filtering.hides_time", lambda header: False
+        )
         cluster, client = started(1, retention_ms=30_000, **configs)
         cluster.run(client.produce("t", 0, batch(cluster, Timestamps.NOW, 1, 1, b"a", 24_000)))
         cluster.run(client.produce("t", 0, batch(cluster, Timestamps.UNSET_MAXIMUM, 2, 1)))

@@ -12,12 +12,12 @@ from typing import Any
 
 import pytest
 
-from partitions.api.transactions import end_txn
-from partitions.client import ClientError
-from partitions.coordinators.transactions.markers import MarkerWriter
-from partitions.errors import ErrorCode
-from partitions.internal_topics import TRANSACTION_STATE
-from partitions.records import Record, build_batch
+from partitions.broker.api.transactions import end_txn
+from partitions.broker.coordinators.transactions.markers import MarkerWriter
+from partitions.clients.kafka import ClientError
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.internal_topics import TRANSACTION_STATE
+from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster, SimConsumer
 from partitions.testing.reading import visible
 from partitions.testing.transactions import SimCommitter, TransactionalProducer

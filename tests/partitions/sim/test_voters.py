@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.quorum import client as registering
-from metadata.quorum import controller
-from metadata.quorum.controller_operations import REMOVE_BROKER
-from partitions.api import ControllerReply
-from partitions.errors import ErrorCode
+from metadata.cluster.quorum import client as registering
+from metadata.cluster.quorum import controller
+from metadata.cluster.quorum.controller_operations import REMOVE_BROKER
+from partitions.broker.api import ControllerReply
+from partitions.protocol.errors import ErrorCode
 from partitions.testing import SimCluster
 from raftlog.types import METADATA_GROUP, Configuration
 from tests.metadata.cluster.samples import FORMER_FEATURES

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from bench.counts.tally import CALLS, Tally
-from partitions.client import ANY, Client, TopicPartition, records, topics
-from partitions.records import Record, build_batch
+from partitions.clients.kafka import ANY, Client, TopicPartition, records, topics
+from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
 from raftlog.testing.network import PERFECT
-from tests.partitions.api.requests import fetch
+from tests.partitions.broker.api.requests import fetch
 
 pytestmark = pytest.mark.sim
 PARTITIONS, RECORDS, WRITERS = 300, 200, 4

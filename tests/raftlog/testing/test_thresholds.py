@@ -7,7 +7,7 @@ from importlib import import_module
 
 import pytest
 
-from partitions.replicas.draining import hand_over
+from partitions.broker.replicas.draining import hand_over
 from raftlog.engine.network import links
 from raftlog.testing.thresholds import declared, replaced, sources
 

@@ -19,8 +19,8 @@ from cli.servers.console.oidc.logouts import LogoutHints
 from cli.servers.console.oidc.tokens import PAUSE_S, SessionTokens
 from cli.servers.console.routes import ViewRefused
 from cli.servers.web.logins import CHECKED_S, LoginRefused, Logins, WebUser
-from partitions.client import ClientError
-from partitions.client.security.authentication import Bearer
+from partitions.clients.kafka import ClientError
+from partitions.clients.kafka.security.authentication import Bearer
 from raftlog.host.threads import in_thread
 
 if TYPE_CHECKING:

@@ -32,14 +32,14 @@ from cli.servers.console.oidc.errors import (
     SignOnFailed,
 )
 from cli.servers.console.oidc.settings import ClientSecret, OidcSettings, host_of
-from partitions.security.sasl.exchange import SaslFailed
-from partitions.security.sasl.json_web_tokens import (
+from partitions.broker.security.sasl.exchange import SaslFailed
+from partitions.broker.security.sasl.json_web_tokens import (
     TOKEN_BYTES_MAX,
     IssuerKeys,
     signed_claims,
     unverified_claims,
 )
-from partitions.urls import fetch
+from partitions.protocol.urls import fetch
 
 T = TypeVar("T")
 SKEW_S: Final = 60

@@ -10,7 +10,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from metadata.input import files
-from partitions.tools.errors import Invalid
+from partitions.clients.tools.errors import Invalid
 from raftlog.addresses import is_loopback
 
 START_PATH: Final = "/oidc/start"

@@ -12,7 +12,7 @@ from cli.servers.console.oidc.errors import GrantRefused, RequestRefused, SignOn
 
 if TYPE_CHECKING:
     from cli.servers.console.oidc.provider import OpenIdProvider, TokenResponse
-    from partitions.client import Network
+    from partitions.clients.kafka import Network
 
 log = structlog.get_logger()
 

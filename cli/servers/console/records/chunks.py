@@ -11,13 +11,13 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from cli.records.filters import Selector
-from partitions import wire
-from partitions.client.ranges import ANY_TIME, TimeRange
-from partitions.client.records import batches_in
-from partitions.errors import KafkaError
-from partitions.records import BatchHeader, Record, parse_end_txn_marker
-from partitions.records.record import invalid
-from partitions.records.unpacking import unpacked
+from partitions.clients.kafka.ranges import ANY_TIME, TimeRange
+from partitions.clients.kafka.records import batches_in
+from partitions.protocol import wire
+from partitions.protocol.errors import KafkaError
+from partitions.protocol.records import BatchHeader, Record, parse_end_txn_marker
+from partitions.protocol.records.record import invalid
+from partitions.protocol.records.unpacking import unpacked
 
 VALUE_BYTES: Final = 64 * 1024
 KEY_BYTES: Final = 4 * 1024

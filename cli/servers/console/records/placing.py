@@ -15,10 +15,10 @@ from cli.records.partitioners import PARTITIONERS, Fit, best_fit
 from cli.servers.console.records.chunks import FoundRecord, SearchCriteria
 from cli.servers.console.records.scan import PARTITIONS_AT_ONCE, RecordScan, ScanSpan
 from cli.servers.console.routes import ViewRefused
-from partitions.client import Client
-from partitions.records import Record
-from partitions.records.unpacking import PartitionRecords
-from partitions.tools.admin import delays
+from partitions.clients.kafka import Client
+from partitions.clients.tools.admin import delays
+from partitions.protocol.records import Record
+from partitions.protocol.records.unpacking import PartitionRecords
 
 SEARCH_S: Final = 5.0
 MakeScan = Callable[[Mapping[int, ScanSpan], SearchCriteria], RecordScan]

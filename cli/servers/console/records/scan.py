@@ -26,10 +26,10 @@ from cli.servers.console.records.chunks import (
     ScannedChunk,
     SearchCriteria,
 )
-from partitions import wire
-from partitions.client import ClientError
-from partitions.client.trio_sockets import gather
-from partitions.errors import KafkaError
+from partitions.clients.kafka import ClientError
+from partitions.clients.kafka.trio_sockets import gather
+from partitions.protocol import wire
+from partitions.protocol.errors import KafkaError
 
 FETCH_BYTES: Final = 1024 * 1024
 FIRST_FETCH_BYTES: Final = 128 * 1024

@@ -16,16 +16,15 @@ from cli.servers.console.records.chunks import FoundRecord, RecordField
 from cli.servers.console.routes import ViewRefused
 from cli.servers.console.visit import Visit
 from cli.terminal import exact_json
-from partitions.records import Record
-from partitions.registry.formats import InvalidData
-from partitions.registry.formats.schema import Warn
-from partitions.tools.admin import subjects
-from partitions.tools.admin.queues.dead_letters import topic_of
-from partitions.tools.errors import Denied, Failed, NotFound
-from partitions.tools.registry_client.client import RegistryClient
-from partitions.tools.registry_client.connecting import RegistryAccess, registry_of
-from partitions.tools.registry_client.encoding import EncodedField, RegistryEncoder
-from partitions.tools.registry_client.serdes import (
+from partitions.clients.registry.formats import InvalidData
+from partitions.clients.registry.formats.schema import Warn
+from partitions.clients.tools.admin import subjects
+from partitions.clients.tools.admin.queues.dead_letters import topic_of
+from partitions.clients.tools.errors import Denied, Failed, NotFound
+from partitions.clients.tools.registry_client.client import RegistryClient
+from partitions.clients.tools.registry_client.connecting import RegistryAccess, registry_of
+from partitions.clients.tools.registry_client.encoding import EncodedField, RegistryEncoder
+from partitions.clients.tools.registry_client.serdes import (
     HEADERS,
     DecodedField,
     FramedField,
@@ -33,6 +32,7 @@ from partitions.tools.registry_client.serdes import (
     UnknownSchema,
     frame_of,
 )
+from partitions.protocol.records import Record
 
 KEPT_S: Final = 60.0
 """A user's schemas are cached this long. Then they are fetched, and so authorized, again."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from partitions.client import Client, TopicPartition, records
-from partitions.records import Record, build_batch
+from partitions.clients.kafka import Client, TopicPartition, records
+from partitions.protocol.records import Record, build_batch
 
 
 async def send(client: Client, partition: TopicPartition, some: Iterable[Record]) -> int:

@@ -20,11 +20,11 @@ from metadata.cluster.acls import (
     PatternType,
 )
 from metadata.cluster.scram_credentials import ITERATIONS_USUAL, ScramMechanism
-from partitions.tools.errors import Denied
-from partitions.tools.security import acls, quotas, users
-from partitions.tools.security.collector import ignored_groups
-from partitions.tools.security.typed_acls import EVERYBODY, typed_acl
-from partitions.tools.words import counted
+from partitions.clients.tools.errors import Denied
+from partitions.clients.tools.security import acls, quotas, users
+from partitions.clients.tools.security.collector import ignored_groups
+from partitions.clients.tools.security.typed_acls import EVERYBODY, typed_acl
+from partitions.clients.tools.words import counted
 
 DEFAULT: Final = "(default)"
 

@@ -11,12 +11,12 @@ from cli.servers.console.views import forms
 from cli.servers.console.visit import Visit
 from cli.servers.web.logins import WebUser
 from metadata.cluster.decisions.balance import TopicAndPartition
-from partitions import wire
-from partitions.client import Client, topics, transactions
-from partitions.client.transactions import OPEN, DescribedTransaction
-from partitions.tools.admin.connecting import silent
-from partitions.tools.admin.reassignments import progress
-from partitions.tools.admin.reassignments.moving import pending_operations
+from partitions.clients.kafka import Client, topics, transactions
+from partitions.clients.kafka.transactions import OPEN, DescribedTransaction
+from partitions.clients.tools.admin.connecting import silent
+from partitions.clients.tools.admin.reassignments import progress
+from partitions.clients.tools.admin.reassignments.moving import pending_operations
+from partitions.protocol import wire
 
 PARTITIONS_SHOWN: Final = 100
 RATE_S: Final = 5.0

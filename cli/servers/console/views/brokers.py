@@ -15,9 +15,9 @@ from cli.servers.console.views.overview import DISKS_S, brokers
 from cli.servers.console.views.topics import leader_of, ordered_settings, setting_row
 from cli.servers.console.visit import Visit
 from metadata.cluster.acls import AclOperation
-from partitions.client import Address, Client
-from partitions.tools.admin import configs, log_dirs
-from partitions.tools.admin.configs import BROKER, ConfigOwner
+from partitions.clients.kafka import Address, Client
+from partitions.clients.tools.admin import configs, log_dirs
+from partitions.clients.tools.admin.configs import BROKER, ConfigOwner
 
 routes = ConsoleRoutes()
 

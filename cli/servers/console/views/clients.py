@@ -12,8 +12,8 @@ from cli.servers.console.visit import Visit
 from metadata.cluster.acls import AclOperation
 from metadata.input.partition_names import shortened
 from metadata.input.text import printable
-from partitions.tools.admin import clients
-from partitions.tools.admin.clients import ClientRow
+from partitions.clients.tools.admin import clients
+from partitions.clients.tools.admin.clients import ClientRow
 
 routes = ConsoleRoutes()
 CLIENTS_S: Final = 5.0

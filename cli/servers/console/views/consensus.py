@@ -16,9 +16,9 @@ from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused
 from cli.servers.console.views.overview import brokers
 from cli.servers.console.visit import Visit
 from metadata.cluster.acls import AclOperation
-from partitions import wire
-from partitions.client import ClientError
-from partitions.tools.admin import quorum
+from partitions.clients.kafka import ClientError
+from partitions.clients.tools.admin import quorum
+from partitions.protocol import wire
 
 routes = ConsoleRoutes()
 EVERY_S: Final = 1.0

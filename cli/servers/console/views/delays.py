@@ -21,12 +21,12 @@ from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, u
 from cli.servers.console.views import forms
 from cli.servers.console.views.topics import heading, id_of, partitions_of, require_same_topic
 from cli.servers.console.visit import Visit
-from partitions.client import ClientError
-from partitions.client.delays import cancel as cancel_offsets
-from partitions.errors import ErrorCode
-from partitions.tools.admin import delays, refused_records
-from partitions.tools.registry_client.serdes import HEADERS
-from partitions.tools.words import counted
+from partitions.clients.kafka import ClientError
+from partitions.clients.kafka.delays import cancel as cancel_offsets
+from partitions.clients.tools.admin import delays, refused_records
+from partitions.clients.tools.registry_client.serdes import HEADERS
+from partitions.clients.tools.words import counted
+from partitions.protocol.errors import ErrorCode
 
 DELAY_TOPICS_S: Final = 5.0
 """The list of delay topics is cached this long, since it needs the settings of all topics."""

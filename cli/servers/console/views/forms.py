@@ -16,7 +16,7 @@ from cli.servers.console.routes import Data, ViewRefused
 from cli.servers.console.visit import Visit
 from metadata.input.dates import moment_ms
 from metadata.input.units import duration_ms
-from partitions.tools.security.typed_acls import typed_name
+from partitions.clients.tools.security.typed_acls import typed_name
 
 T = TypeVar("T")
 

@@ -10,17 +10,17 @@ import msgspec
 from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
 from cli.servers.console.views import forms, lags
 from cli.servers.console.visit import Visit
-from partitions.client import TopicPartition
-from partitions.client.groups import descriptions
-from partitions.client.groups.descriptions import GroupProtocol
-from partitions.client.groups.resets import Goal
-from partitions.errors import ErrorCode
-from partitions.records.dead_letters import REPLAY_GROUP
-from partitions.tools.admin import group_resets, groups
-from partitions.tools.admin.group_rows import ResetRow
-from partitions.tools.admin.share_counts import LOCKED, REDELIVERED
-from partitions.tools.admin.topic_partitions import PartitionSelection
-from partitions.tools.errors import ClusterUnavailable, Denied, Failed, TimedOut
+from partitions.clients.kafka import TopicPartition
+from partitions.clients.kafka.groups import descriptions
+from partitions.clients.kafka.groups.descriptions import GroupProtocol
+from partitions.clients.kafka.groups.resets import Goal
+from partitions.clients.tools.admin import group_resets, groups
+from partitions.clients.tools.admin.group_rows import ResetRow
+from partitions.clients.tools.admin.share_counts import LOCKED, REDELIVERED
+from partitions.clients.tools.admin.topic_partitions import PartitionSelection
+from partitions.clients.tools.errors import ClusterUnavailable, Denied, Failed, TimedOut
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records.dead_letters import REPLAY_GROUP
 
 GOALS: Final = ("earliest", "latest", "time", "offset", "shift")
 _Move = tuple[str, int, int | None, int]

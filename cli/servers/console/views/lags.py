@@ -8,13 +8,17 @@ from typing import Final
 
 from cli.servers.console.routes import Data, ViewRefused
 from cli.servers.console.visit import Visit
-from partitions.client import Client, ClientError
-from partitions.client.groups import descriptions
-from partitions.client.groups.descriptions import DescribedGroup, GroupProtocol, ListedGroupSummary
-from partitions.client.groups.progress import GroupProgress, progress_of_all
-from partitions.records.dead_letters import REPLAY_GROUP
-from partitions.tools.admin import groups
-from partitions.tools.admin.connecting import told
+from partitions.clients.kafka import Client, ClientError
+from partitions.clients.kafka.groups import descriptions
+from partitions.clients.kafka.groups.descriptions import (
+    DescribedGroup,
+    GroupProtocol,
+    ListedGroupSummary,
+)
+from partitions.clients.kafka.groups.progress import GroupProgress, progress_of_all
+from partitions.clients.tools.admin import groups
+from partitions.clients.tools.admin.connecting import told
+from partitions.protocol.records.dead_letters import REPLAY_GROUP
 
 KINDS: Final = {kind.value: kind for kind in GroupProtocol}
 ASKED_MAX: Final = 2000

@@ -13,9 +13,9 @@ from cli.servers.console.plots import Plot
 from cli.servers.console.routes import ConsoleRoutes, Data
 from cli.servers.console.visit import Visit
 from metadata.cluster.acls import AclOperation
-from partitions.client import Address, Client
-from partitions.tools.admin import log_dirs
-from partitions.tools.words import sentence
+from partitions.clients.kafka import Address, Client
+from partitions.clients.tools.admin import log_dirs
+from partitions.clients.tools.words import sentence
 
 routes = ConsoleRoutes()
 DISKS_S: Final = 10.0

@@ -20,22 +20,27 @@ from cli.servers.console.views.topics import id_of
 from cli.servers.console.visit import Visit
 from cli.servers.web.logins import WebUser
 from metadata.input.text import printable
-from partitions.client import ClientError, TopicPartition, results
-from partitions.records.unsent import Unsent
-from partitions.tools.admin.connecting import told
-from partitions.tools.admin.queues import dead_letters
-from partitions.tools.admin.queues.journal import unsent_dead_letters
-from partitions.tools.admin.queues.lookup import ShareQueue, all_queues, gaps, hides_settings
-from partitions.tools.admin.queues.replay import (
+from partitions.clients.kafka import ClientError, TopicPartition, results
+from partitions.clients.tools.admin.connecting import told
+from partitions.clients.tools.admin.queues import dead_letters
+from partitions.clients.tools.admin.queues.journal import unsent_dead_letters
+from partitions.clients.tools.admin.queues.lookup import (
+    ShareQueue,
+    all_queues,
+    gaps,
+    hides_settings,
+)
+from partitions.clients.tools.admin.queues.replay import (
     Replay,
     ReplayOutcome,
     Stayed,
     require_dead_letter_topic,
 )
-from partitions.tools.admin.queues.stats import stats
-from partitions.tools.admin.share_counts import LOCKED
-from partitions.tools.admin.topic_partitions import require_not_hidden
-from partitions.tools.errors import Denied, Failed
+from partitions.clients.tools.admin.queues.stats import stats
+from partitions.clients.tools.admin.share_counts import LOCKED
+from partitions.clients.tools.admin.topic_partitions import require_not_hidden
+from partitions.clients.tools.errors import Denied, Failed
+from partitions.protocol.records.unsent import Unsent
 
 PER_PAGE: Final = 20
 """The list of queues shows only this many per page, because each queue takes about a dozen requests

@@ -24,15 +24,15 @@ from cli.servers.console.views.topics import heading, id_of, leader_of, partitio
 from cli.servers.console.visit import Visit
 from cli.servers.web.logins import WebUser
 from cli.terminal import exact_json
-from partitions import wire
-from partitions.client import Client, ClientError, TopicPartition, records
-from partitions.client.offsets import EARLIEST, LATEST, MAX_TIMESTAMP, Offset, list_offsets
-from partitions.client.ranges import TimeRange
-from partitions.errors import ErrorCode
-from partitions.records import Codec
-from partitions.tools.admin.connecting import told
-from partitions.tools.admin.queues.dead_letters import topic_of
-from partitions.tools.errors import Failed
+from partitions.clients.kafka import Client, ClientError, TopicPartition, records
+from partitions.clients.kafka.offsets import EARLIEST, LATEST, MAX_TIMESTAMP, Offset, list_offsets
+from partitions.clients.kafka.ranges import TimeRange
+from partitions.clients.tools.admin.connecting import told
+from partitions.clients.tools.admin.queues.dead_letters import topic_of
+from partitions.clients.tools.errors import Failed
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Codec
 from raftlog.logs import get_logger
 
 log = get_logger()

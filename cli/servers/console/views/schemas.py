@@ -18,9 +18,9 @@ from cli.servers.console.records.schemas import client_of
 from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
 from cli.servers.console.views import forms
 from cli.servers.console.visit import Visit
-from partitions.registry.formats import LEVELS, TYPES
-from partitions.tools.errors import Invalid, NotFound
-from partitions.tools.registry_client.client import (
+from partitions.clients.registry.formats import LEVELS, TYPES
+from partitions.clients.tools.errors import Invalid, NotFound
+from partitions.clients.tools.registry_client.client import (
     NO_SUBJECT,
     RegistryClient,
     RegistryRefused,

@@ -23,13 +23,13 @@ from cli.servers.console.views.records import RecordSearch
 from cli.servers.console.views.topics import partitions_of
 from cli.servers.console.visit import Visit
 from metadata.input.text import hint
-from partitions.client import TopicPartition
-from partitions.delays.times import DELIVER_AFTER, DELIVER_AT, due_ms
-from partitions.records import Record
-from partitions.tools.admin import delays
-from partitions.tools.admin.subjects import follow
-from partitions.tools.admin.topics import is_compacted
-from partitions.tools.words import duration
+from partitions.broker.delays.times import DELIVER_AFTER, DELIVER_AT, due_ms
+from partitions.clients.kafka import TopicPartition
+from partitions.clients.tools.admin import delays
+from partitions.clients.tools.admin.subjects import follow
+from partitions.clients.tools.admin.topics import is_compacted
+from partitions.clients.tools.words import duration
+from partitions.protocol.records import Record
 
 ENCODINGS: Final[Mapping[str, Callable[[str], bytes]]] = {
     "text": lambda text: text.replace("\r\n", "\n").encode(),  # forms have CRLF

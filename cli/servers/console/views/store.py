@@ -29,10 +29,10 @@ from metadata.store.locks import is_key_of
 from metadata.store.operations import prefix_end
 from metadata.store.tls import Tls
 from metadata.store.values import KeyValue
-from partitions.client import Address, Client, ClientError, configs
-from partitions.errors import ErrorCode
-from partitions.tools.admin.broker_metrics import ANYWHERE
-from partitions.tools.admin_port import address_of
+from partitions.clients.kafka import Address, Client, ClientError, configs
+from partitions.clients.tools.admin.broker_metrics import ANYWHERE
+from partitions.clients.tools.admin_port import address_of
+from partitions.protocol.errors import ErrorCode
 from raftlog.errors import Misconfigured
 from raftlog.system.files import secret_file
 
@@ -151,7 +151,7 @@ def _tls(visit: Visit, stack: ExitStack) -> Tls:
 
 async def _with_store(visit: Visit, login: Login, work: Callable[[Store], Awaitable[T]]) -> T:
     """Connect to the store with `login` and run `work`. Raises NoAccess or ViewRefused."""
-    from metadata.host.client import connect
+    from metadata.store.host.client import connect
 
     ports = await visit.shared(("store",), partial(_ports, visit.client))
     if not ports.addresses:

@@ -16,17 +16,17 @@ from cli.servers.console.views import forms, lags
 from cli.servers.console.views.overview import brokers
 from cli.servers.console.visit import Visit
 from metadata.input.units import unit_of
-from partitions import wire
-from partitions.client import ALL_ERRORS, Client, ClientError, TopicPartition, topics
-from partitions.client.configs import describe
-from partitions.client.offsets import EARLIEST, LATEST, list_offsets
-from partitions.errors import ErrorCode
-from partitions.tools.admin import configs, growth, log_dirs, two_replicas
-from partitions.tools.admin.configs import TOPIC, ConfigOwner, SettingChange, plain_value
-from partitions.tools.admin.connecting import told
-from partitions.tools.admin.tiering.states import states, tiered
-from partitions.tools.admin.topics import TierState
-from partitions.tools.words import counted
+from partitions.clients.kafka import ALL_ERRORS, Client, ClientError, TopicPartition, topics
+from partitions.clients.kafka.configs import describe
+from partitions.clients.kafka.offsets import EARLIEST, LATEST, list_offsets
+from partitions.clients.tools.admin import configs, growth, log_dirs, two_replicas
+from partitions.clients.tools.admin.configs import TOPIC, ConfigOwner, SettingChange, plain_value
+from partitions.clients.tools.admin.connecting import told
+from partitions.clients.tools.admin.tiering.states import states, tiered
+from partitions.clients.tools.admin.topics import TierState
+from partitions.clients.tools.words import counted
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
 
 Partition = wire.metadata.MetadataResponsePartition
 

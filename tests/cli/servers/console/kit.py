@@ -30,12 +30,12 @@ from metadata.cluster.acls import (
     PatternType,
 )
 from metadata.cluster.records import Acl
-from partitions.client import Address, Client, TopicPartition, records
-from partitions.ops.collector import scrape
-from partitions.records import Record, build_batch
+from partitions.broker.ops.collector import scrape
+from partitions.clients.kafka import Address, Client, TopicPartition, records
+from partitions.clients.tools.security import acls
+from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
 from partitions.testing.world import node_of
-from partitions.tools.security import acls
 from tests.cli.servers.web.kit import PASSWORDS, Reply, call, logins_of
 from tests.live.cluster import Cluster, running
 from tests.partitions.sim.test_operations import sources

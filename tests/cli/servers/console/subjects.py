@@ -4,10 +4,16 @@ from __future__ import annotations
 
 from cli.commands.queue.main import _create as create_queue
 from cli.servers.console.records.sending import send
-from partitions import wire
-from partitions.client import Client, CoordinatorDestination, KeyType, TopicPartition, records
-from partitions.client.groups.share_consumer import REJECT, ShareConsumer
-from partitions.records import Record, build_batch
+from partitions.clients.kafka import (
+    Client,
+    CoordinatorDestination,
+    KeyType,
+    TopicPartition,
+    records,
+)
+from partitions.clients.kafka.groups.share_consumer import REJECT, ShareConsumer
+from partitions.protocol import wire
+from partitions.protocol.records import Record, build_batch
 from tests.cli.simulated_groups import encode_assignment
 
 MARKUP = "<img src=x id=evil>\"'&amp;{{7*7}}</textarea></pre><script>evil=1</script>"

@@ -15,9 +15,9 @@ from urllib.parse import urlsplit
 import pytest
 
 from cli.servers.console.routes import url
-from partitions.client import Address, Client, TopicPartition, offsets, topics
-from partitions.client.sockets import Sockets, run
-from partitions.records import Record
+from partitions.clients.kafka import Address, Client, TopicPartition, offsets, topics
+from partitions.clients.kafka.sockets import Sockets, run
+from partitions.protocol.records import Record
 from raftlog import free_ports, launcher
 from tests.browser import ENTER
 from tests.cli.servers.console.kit import running_dev

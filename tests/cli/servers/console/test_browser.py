@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from partitions.client import Client, RetryPolicy, topics
-from partitions.client.security import Security
-from partitions.client.sockets import Sockets, run
-from partitions.tools.client_settings.client_files import read_client_file
-from partitions.tools.client_settings.security import parse
-from partitions.tools.security import users
+from partitions.clients.kafka import Client, RetryPolicy, topics
+from partitions.clients.kafka.security import Security
+from partitions.clients.kafka.sockets import Sockets, run
+from partitions.clients.tools.client_settings.client_files import read_client_file
+from partitions.clients.tools.client_settings.security import parse
+from partitions.clients.tools.security import users
 from raftlog import system
 from tests.browser import ENTER, PATIENCE_S, TAB
 from tests.cli.servers.console.kit import produce, running_dev

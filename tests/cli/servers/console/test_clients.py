@@ -6,7 +6,7 @@ import pytest
 from markupsafe import escape
 
 from metadata.cluster.acls import AclOperation, AclResourceType
-from partitions.client import Client, ClientError, TopicPartition, records, topics
+from partitions.clients.kafka import Client, ClientError, TopicPartition, records, topics
 from tests.cli.servers.console.kit import allow, produce
 from tests.cli.servers.console.subjects import MARKUP
 
@@ -37,7 +37,7 @@ async def test_a_clients_last_error_is_named(console):
 
 
 async def test_apache_kafka_has_no_such_page(console, monkeypatch):
-    monkeypatch.setattr("partitions.tools.admin.health.is_quorate", lambda view: False)
+    monkeypatch.setattr("partitions.clients.tools.admin.health.is_quorate", lambda view: False)
     assert (await console.get("/clients")).status == 501
 
 

@@ -11,8 +11,8 @@ from cli.servers.console import health
 from cli.servers.console.cache import FRESH_S
 from cli.servers.console.metrics import WATCHED_S
 from metadata.cluster.acls import AclOperation, AclResourceType
-from partitions.client import ClientError, TopicPartition, configs, offsets, topics
-from partitions.client.configs import ConfigOwnerType
+from partitions.clients.kafka import ClientError, TopicPartition, configs, offsets, topics
+from partitions.clients.kafka.configs import ConfigOwnerType
 from tests.cli.servers.console.kit import allow, produce
 
 

@@ -13,7 +13,7 @@ from cli.dev import plan as plans
 from cli.dev.options import DevOptions
 from cli.dev.supervisor import Supervisor
 from cli.exits import ExitCode
-from partitions.tools import extras
+from partitions.clients.tools import extras
 from tests.cli.servers.console.process import get, serving
 from tests.live.waiting import wait_for
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from cli.records.partitioners import PARTITIONERS
 from cli.servers.console import paging
 from cli.servers.console.routes import url
-from partitions.client import TopicPartition, records, topics
-from partitions.records import Record, build_batch
-from partitions.tools.admin import delays
+from partitions.clients.kafka import TopicPartition, records, topics
+from partitions.clients.tools.admin import delays
+from partitions.protocol.records import Record, build_batch
 from tests.cli.servers.console.kit import SMALL, done, opened, refused
 from tests.cli.servers.console.subjects import MARKUP, empty_queue, write
 from tests.cli.servers.web.kit import started

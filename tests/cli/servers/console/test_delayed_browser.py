@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.client import TopicPartition, configs, records, topics
-from partitions.client.sockets import run
-from partitions.records import Record, build_batch
-from partitions.tools.admin import delays
+from partitions.clients.kafka import TopicPartition, configs, records, topics
+from partitions.clients.kafka.sockets import run
+from partitions.clients.tools.admin import delays
+from partitions.protocol.records import Record, build_batch
 from tests.browser import ENTER
 from tests.cli.servers.console.test_browser import client_of
 

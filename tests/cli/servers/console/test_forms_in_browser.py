@@ -10,10 +10,10 @@ from urllib.request import urlopen
 import pytest
 
 import metadata.blocking
-from partitions.client import Address, Client, TopicPartition, offsets, topics
-from partitions.client.sockets import Sockets, run
-from partitions.records import Record
-from partitions.tools.admin import delays
+from partitions.clients.kafka import Address, Client, TopicPartition, offsets, topics
+from partitions.clients.kafka.sockets import Sockets, run
+from partitions.clients.tools.admin import delays
+from partitions.protocol.records import Record
 from raftlog import free_ports
 from tests.browser import ENTER, PATIENCE_S
 from tests.cli.servers.console.process import get, serving

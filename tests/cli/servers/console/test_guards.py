@@ -13,7 +13,7 @@ from cli.servers.console import sessions
 from cli.servers.console.routes import ConsoleRoutes, Done, url
 from cli.servers.console.views import table
 from cli.servers.web.logins import CHECKED_S
-from partitions.client import topics
+from partitions.clients.kafka import topics
 from partitions.testing.logs import quiet_logs
 from tests.cli.servers.console.kit import opened
 from tests.cli.servers.web.kit import PASSWORDS, SECURE, started

@@ -24,8 +24,7 @@ from cli.servers.console.routes import url
 from cli.servers.console.views import lags
 from cli.servers.console.views.table import ALL
 from metadata.cluster.acls import AclOperation, AclResourceType
-from partitions import wire
-from partitions.client import (
+from partitions.clients.kafka import (
     Client,
     ClientError,
     CoordinatorDestination,
@@ -33,11 +32,12 @@ from partitions.client import (
     offsets,
     topics,
 )
-from partitions.errors import ErrorCode
-from partitions.records import Record
+from partitions.clients.tools.security import quotas
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Record
+from partitions.protocol.wire import ApiKey
 from partitions.testing.network import SimConnection
-from partitions.tools.security import quotas
-from partitions.wire import ApiKey
 from tests.cli.servers.console.kit import SMALL, allow, done, opened, refused, values
 from tests.cli.servers.console.subjects import MARKUP, begin_transaction, busy_queue, join, write
 from tests.cli.servers.web.kit import started

@@ -12,9 +12,9 @@ import pytest
 
 import metadata.blocking
 from cli.servers.console.routes import url
-from partitions.client import Address, Client, TopicPartition, offsets, records, topics
-from partitions.client.sockets import Sockets, run
-from partitions.records import Codec, Record, build_batch
+from partitions.clients.kafka import Address, Client, TopicPartition, offsets, records, topics
+from partitions.clients.kafka.sockets import Sockets, run
+from partitions.protocol.records import Codec, Record, build_batch
 from raftlog import free_ports
 from tests.browser import ENTER, TAB
 from tests.cli.servers.console.subjects import MARKUP, begin_transaction, busy_queue, join, write

@@ -10,9 +10,9 @@ from cli.servers.console import history, plots
 from cli.servers.console.elections import APART_MS, Elections, Lead
 from cli.servers.console.history import MetricHistory
 from cli.servers.console.plots import Plot
-from partitions.client import topics
-from partitions.ops.names import Pseudonyms
-from partitions.tools import words
+from partitions.broker.ops.names import Pseudonyms
+from partitions.clients.kafka import topics
+from partitions.clients.tools import words
 from raftlog.metrics.parsing import MetricSample
 from tests.cli.servers.console import kit
 

@@ -13,11 +13,11 @@ from cli.servers.console.records import chunks, cursors, scan
 from cli.servers.console.records.chunks import SearchCriteria
 from cli.servers.console.records.cursors import Cursor
 from cli.servers.console.records.scan import RecordScan, ScanSpan
-from partitions import wire
-from partitions.client import ClientError
-from partitions.client.ranges import TimeRange
-from partitions.errors import ErrorCode
-from partitions.records import (
+from partitions.clients.kafka import ClientError
+from partitions.clients.kafka.ranges import TimeRange
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import (
     Codec,
     ControlType,
     EndTxnMarker,

@@ -11,14 +11,14 @@ from types import SimpleNamespace
 import pytest
 
 from cli.servers.console.views.schemas import _editable
-from partitions.client import topics
-from partitions.records import Record
-from partitions.tools.client_settings.registries import RegistrySettings
+from partitions.clients.kafka import topics
+from partitions.clients.tools.client_settings.registries import RegistrySettings
+from partitions.protocol.records import Record
 from tests.cli.servers.console.kit import done
 from tests.cli.servers.console.subjects import MARKUP, write
 from tests.cli.servers.web.kit import PASSWORDS
-from tests.partitions.tools.registry_client.kit import PLACE, TEA, prepared
-from tests.partitions.tools.tables import kit
+from tests.partitions.clients.tools.registry_client.kit import PLACE, TEA, prepared
+from tests.partitions.clients.tools.tables import kit
 
 
 @pytest.fixture

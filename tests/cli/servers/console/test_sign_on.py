@@ -23,8 +23,8 @@ from cli.servers.console.oidc.provider import OpenIdProvider
 from cli.servers.console.oidc.settings import OWN_PARAMETERS, ClientSecret, OidcSettings
 from metadata.cluster.acls import AclOperation, AclResourceType
 from metadata.input.files import InvalidFile
-from partitions.client import topics
-from partitions.tools import extras
+from partitions.clients.kafka import topics
+from partitions.clients.tools import extras
 from tests.cli.servers.console.kit import allow, opened
 from tests.cli.servers.console.mock_provider import (
     AUDIENCE,

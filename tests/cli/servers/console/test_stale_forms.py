@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from cli.servers.console.views import delays as delay_views
-from partitions.client import configs, topics
-from partitions.records import Record
-from partitions.tools.admin import delays
+from partitions.clients.kafka import configs, topics
+from partitions.clients.tools.admin import delays
+from partitions.protocol.records import Record
 from tests.cli.servers.console.kit import SMALL, done, opened, refused, values
 from tests.cli.servers.console.subjects import empty_queue, write
 from tests.cli.servers.web.kit import started
-from tests.partitions.tools.admin.kit import dead_letter
+from tests.partitions.clients.tools.admin.kit import dead_letter
 
 VALIDATION = "confluent.value.schema.validation"
 DELAYED = "/topics/mails/delayed"

@@ -10,7 +10,7 @@ import trustme
 import metadata
 from cli.servers.console.routes import url
 from cli.servers.console.views import store as pages
-from metadata.host import dialling
+from metadata.store.host import dialling
 from raftlog import free_ports
 from raftlog.errors import PeerFault
 from tests.cli.servers.console.kit import opened

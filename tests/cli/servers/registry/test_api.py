@@ -14,11 +14,11 @@ import trio
 
 from cli.servers.registry import app, permissions, serving
 from cli.servers.web.logins import CHECKED_S
-from partitions import wire
-from partitions.client import CONTROLLER
-from partitions.registry import changes, checks, formats
-from partitions.registry.records import SchemaValue
-from partitions.security.sasl.plain import PlainExchange
+from partitions.broker.security.sasl.plain import PlainExchange
+from partitions.clients.kafka import CONTROLLER
+from partitions.clients.registry import changes, checks, formats
+from partitions.protocol import wire
+from partitions.protocol.schemas.records import SchemaValue
 from partitions.testing import SimCluster
 from tests.cli.servers.web.kit import PASSWORDS, SECURE, Reply, call, logins_of, started
 

@@ -9,10 +9,10 @@ import trio
 from cli.servers.registry import permissions
 from cli.servers.registry.permissions import RequiredOperations, SubjectPermissions
 from cli.servers.web.logins import WebUser
-from partitions import wire
-from partitions.client import Address, Client
-from partitions.client.trio_sockets import TrioSockets
-from tests.partitions.client.kit import PATIENCE_S
+from partitions.clients.kafka import Address, Client
+from partitions.clients.kafka.trio_sockets import TrioSockets
+from partitions.protocol import wire
+from tests.partitions.clients.kafka.kit import PATIENCE_S
 
 VERSION = 8
 

@@ -10,10 +10,10 @@ import trio
 
 from cli.servers.web.logins import Logins
 from cli.shared_options import Target
-from partitions.client import Address
-from partitions.client.security import Security
-from partitions.client.security.authentication import authenticate
-from partitions.client.trio_sockets import gather
+from partitions.clients.kafka import Address
+from partitions.clients.kafka.security import Security
+from partitions.clients.kafka.security.authentication import authenticate
+from partitions.clients.kafka.trio_sockets import gather
 from partitions.testing import SimCluster
 from partitions.testing.world import LISTENER
 

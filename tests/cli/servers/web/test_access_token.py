@@ -12,9 +12,9 @@ from cli.servers.registry import app, serving
 from cli.servers.web.access_token import token_of
 from cli.servers.web.listener import WebListener
 from cli.servers.web.logins import Logins
-from partitions.tools.client_settings.registries import RegistrySettings
-from partitions.tools.errors import Invalid
-from partitions.tools.target import Target
+from partitions.clients.tools.client_settings.registries import RegistrySettings
+from partitions.clients.tools.errors import Invalid
+from partitions.clients.tools.target import Target
 from raftlog.addresses import Address
 from tests.cli.servers.console.kit import opened
 from tests.cli.servers.web.kit import call, logins_of, started

@@ -10,9 +10,9 @@ import trio
 from cli.servers.registry.permissions import RequiredOperations, SubjectPermissions
 from cli.servers.web.logins import CHECKED_S, LoginRefused, Logins
 from cli.shared_options import Address, Target
-from partitions.client import ClientError, FailureStage, topics
-from partitions.errors import ErrorCode
-from partitions.tools.errors import Failed
+from partitions.clients.kafka import ClientError, FailureStage, topics
+from partitions.clients.tools.errors import Failed
+from partitions.protocol.errors import ErrorCode
 from tests.cli.servers.web.kit import PASSWORDS, SECURE, logins_of, started
 
 pytestmark = pytest.mark.usefixtures("quiet")

@@ -15,8 +15,8 @@ import trustme
 from cli.servers.web import server
 from cli.servers.web.listener import WebListener
 from cli.servers.web.running import listening
-from partitions.tools import extras
-from partitions.tools.errors import Failed
+from partitions.clients.tools import extras
+from partitions.clients.tools.errors import Failed
 from raftlog.addresses import Address
 from raftlog.boundary import watching
 

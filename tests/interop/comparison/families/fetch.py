@@ -5,8 +5,8 @@ from __future__ import annotations
 from random import Random
 from typing import Any
 
-from partitions.records import Codec
-from partitions.wire import ApiKey
+from partitions.protocol.records import Codec
+from partitions.protocol.wire import ApiKey
 from tests.interop.comparison.client import Client
 from tests.interop.comparison.families import partitions
 from tests.interop.comparison.families.partitions import fill, wanted

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from partitions.wire import ApiKey
+from partitions.protocol.wire import ApiKey
 from tests.interop.comparison.client import Client
 from tests.interop.comparison.families import partitions
 from tests.interop.comparison.families.partitions import delete_records, fill, list_offsets

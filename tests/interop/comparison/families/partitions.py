@@ -5,8 +5,8 @@ from __future__ import annotations
 from random import Random
 from typing import Any
 
-from partitions.records import Codec, Record, build_batch
-from partitions.wire import ApiKey
+from partitions.protocol.records import Codec, Record, build_batch
+from partitions.protocol.wire import ApiKey
 from tests.interop.comparison.client import Client, Topic
 
 LATEST, EARLIEST = -1, -2

@@ -9,11 +9,18 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
-from partitions.records import HEADER_BYTES, Codec, Record, build_batch, encode_batch, parse_header
-from partitions.records.header import APPEND_TIME, CONTROL, DELETE_HORIZON, TRANSACTIONAL
-from partitions.records.record import encode_record
-from partitions.records.validation import write_crc
-from partitions.wire import ApiKey
+from partitions.protocol.records import (
+    HEADER_BYTES,
+    Codec,
+    Record,
+    build_batch,
+    encode_batch,
+    parse_header,
+)
+from partitions.protocol.records.header import APPEND_TIME, CONTROL, DELETE_HORIZON, TRANSACTIONAL
+from partitions.protocol.records.record import encode_record
+from partitions.protocol.records.validation import write_crc
+from partitions.protocol.wire import ApiKey
 from tests.interop.comparison.client import Client, Topic
 from tests.interop.comparison.families import partitions
 from tests.interop.comparison.families.partitions import OLD_CODECS, batch, produce, read_all

@@ -7,7 +7,7 @@ from functools import partial
 from random import Random
 from typing import Any
 
-from partitions.wire import ApiKey
+from partitions.protocol.wire import ApiKey
 from tests.interop.comparison.client import Client, Topic
 from tests.interop.comparison.families import partitions
 from tests.interop.comparison.families.choices import UNKNOWN_ID

@@ -19,9 +19,9 @@ from metadata.cluster.decisions import (
 )
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.image import MetadataImage
-from metadata.settings.effective import BrokerLayers, topic_entries
-from metadata.settings.internal_topics import INTERNAL_TOPICS
-from metadata.settings.kinds import INTERNAL
+from metadata.cluster.settings.effective import BrokerLayers, topic_entries
+from metadata.cluster.settings.internal_topics import INTERNAL_TOPICS
+from metadata.cluster.settings.kinds import INTERNAL
 from tests.metadata.cluster.samples import after, cluster, uuid
 
 SET, DELETE = ConfigOperation.SET, ConfigOperation.DELETE

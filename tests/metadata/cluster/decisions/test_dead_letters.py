@@ -7,8 +7,8 @@ import pytest
 from metadata.cluster import records as r
 from metadata.cluster.decisions import ConfigChange, ConfigOperation, alter_configs
 from metadata.cluster.errors import MetadataError
-from metadata.settings.consistency import DEAD_LETTERS as NAME
-from metadata.settings.groups.dead_letter_owner import COPIES, OWNER, DeadLetterOwner
+from metadata.cluster.settings.consistency import DEAD_LETTERS as NAME
+from metadata.cluster.settings.groups.dead_letter_owner import COPIES, OWNER, DeadLetterOwner
 from tests.metadata.cluster.samples import after, cluster
 
 GROUP = r.ConfigResource(r.ConfigResourceType.GROUP, "g")

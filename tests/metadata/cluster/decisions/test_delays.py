@@ -23,8 +23,8 @@ from metadata.cluster.records import (
     ConfigResource,
     ConfigResourceType,
 )
-from metadata.settings import BrokerLayers, topic_config
-from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
+from metadata.cluster.settings import BrokerLayers, topic_config
+from metadata.cluster.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from tests.metadata.cluster.samples import after, registered
 
 

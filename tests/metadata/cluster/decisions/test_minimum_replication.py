@@ -6,7 +6,7 @@ from metadata.cluster import records as r
 from metadata.cluster.decisions import NewTopic, TopicDefaults, create_topic, reassign_all
 from metadata.cluster.decisions.topics import require_readable
 from metadata.cluster.errors import ErrorCode, MetadataError
-from metadata.settings import BrokerLayers, broker_definition
+from metadata.cluster.settings import BrokerLayers, broker_definition
 from tests.metadata.cluster.samples import after, cluster, uuid
 
 THREE = {"min.replication.factor": "3"}

@@ -18,10 +18,10 @@ from metadata.cluster.decisions import (
 from metadata.cluster.errors import MetadataError
 from metadata.cluster.feature_levels import TIERED_STORAGE
 from metadata.cluster.image import MetadataImage
-from metadata.settings import BrokerLayers, broker_definition, topic_config
-from metadata.settings.errors import InvalidConfig
-from metadata.settings.tiering import ENABLE, MOVED_FROM, RESTORE_FROM, RESTORE_OFFSETS, URL
-from metadata.settings.tiering.url import parse_url
+from metadata.cluster.settings import BrokerLayers, broker_definition, topic_config
+from metadata.cluster.settings.errors import InvalidConfig
+from metadata.cluster.settings.tiering import ENABLE, MOVED_FROM, RESTORE_FROM, RESTORE_OFFSETS, URL
+from metadata.cluster.settings.tiering.url import parse_url
 from tests.metadata.cluster.samples import after, cluster, uuid
 
 TOPIC = r.ConfigResource(r.ConfigResourceType.TOPIC, "t")

@@ -8,12 +8,12 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
-from metadata.settings import load_settings
-from metadata.settings.definition import INT32, INT64, ConfigDef, ConfigType, Lenient, Scope
-from metadata.settings.errors import InvalidConfig
-from metadata.settings.groups import OF_ONE_GROUP
-from metadata.settings.loading import InvalidSettings
-from metadata.settings.table import BROKER_CONFIGS, CONFIGS
+from metadata.cluster.settings import load_settings
+from metadata.cluster.settings.definition import INT32, INT64, ConfigDef, ConfigType, Lenient, Scope
+from metadata.cluster.settings.errors import InvalidConfig
+from metadata.cluster.settings.groups import OF_ONE_GROUP
+from metadata.cluster.settings.loading import InvalidSettings
+from metadata.cluster.settings.table import BROKER_CONFIGS, CONFIGS
 from partitions.testing.broker import SETTINGS
 
 NUMBERS = (ConfigType.SHORT, ConfigType.INT, ConfigType.LONG, ConfigType.DOUBLE)

@@ -9,12 +9,12 @@ from random import Random
 import pytest
 from structlog.testing import capture_logs
 
-from metadata.settings.definition import INT32, INT64
-from metadata.settings.groups import OF_ONE_GROUP
-from metadata.settings.loading import load_settings
-from metadata.settings.table import CONFIGS
-from partitions.broker.component_settings import timing
-from partitions.storage.compaction import compact
+from metadata.cluster.settings.definition import INT32, INT64
+from metadata.cluster.settings.groups import OF_ONE_GROUP
+from metadata.cluster.settings.loading import load_settings
+from metadata.cluster.settings.table import CONFIGS
+from partitions.broker.assembly.component_settings import timing
+from partitions.broker.storage.compaction import compact
 from tests.partitions.sim.bounds.cases import NUMBERS, Case, every_case, extremes, settings_of
 from tests.partitions.sim.bounds.workload import Workload
 from tests.soak import first

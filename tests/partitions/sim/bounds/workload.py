@@ -6,25 +6,25 @@ from collections.abc import Callable, Coroutine
 from random import Random
 from typing import Any
 
-from partitions import wire
-from partitions.client import (
+from partitions.clients.kafka import (
     ANY,
     ClientError,
     CoordinatorDestination,
     Destination,
     LeaderDestination,
 )
-from partitions.client.offsets import EARLIEST
-from partitions.errors import ErrorCode
-from partitions.records import Codec, Record, build_batch, iter_records, split_batches
+from partitions.clients.kafka.offsets import EARLIEST
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Codec, Record, build_batch, iter_records, split_batches
+from partitions.protocol.wire import ApiKey
 from partitions.testing import ProducerIdentity, SimCluster
 from partitions.testing.client import RETRY
 from partitions.testing.copies import check_copies, settle
 from partitions.testing.transactions import VERSIONS_2, SimCommitter, TransactionalProducer
-from partitions.wire import ApiKey
-from tests.partitions.api.streams_groups.kit import heartbeat_request
+from tests.partitions.broker.api.streams_groups.kit import heartbeat_request
+from tests.partitions.protocol.wire.bodies import classes_of
 from tests.partitions.sim.bounds.cases import Settings
-from tests.partitions.wire.bodies import classes_of
 
 PLAIN, KEYED, QUEUE = "plain", "keyed", "t"
 KEYS = 4

@@ -6,11 +6,11 @@ from random import Random
 
 import pytest
 
-from partitions.client import ClientError, delays
-from partitions.delays import control_entries, replicas, state
-from partitions.delays.delivery import PartitionDelivery
-from partitions.delays.kept import FirstKept
-from partitions.records import Record
+from partitions.broker.delays import control_entries, replicas, state
+from partitions.broker.delays.delivery import PartitionDelivery
+from partitions.broker.delays.kept import FirstKept
+from partitions.clients.kafka import ClientError, delays
+from partitions.protocol.records import Record
 from tests.partitions.sim.test_delay_topics import Scene, after
 
 pytestmark = pytest.mark.sim

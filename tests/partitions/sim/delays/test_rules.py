@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.client import ClientError, topics
-from partitions.records import Codec, Record
-from partitions.registry.records import SchemaValue, schema
-from tests.partitions.registry.kit import mirror
+from partitions.clients.kafka import ClientError, topics
+from partitions.protocol.records import Codec, Record
+from partitions.protocol.schemas.records import SchemaValue, schema
+from tests.partitions.clients.registry.kit import mirror
 from tests.partitions.sim.test_delay_topics import Scene, after
 
 pytestmark = pytest.mark.sim

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from partitions.delays.index import limits
+from partitions.broker.delays.index import limits
 from tests.partitions.sim.test_delay_topics import Scene, after
 
 pytestmark = pytest.mark.sim

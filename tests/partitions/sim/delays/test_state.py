@@ -6,8 +6,8 @@ from random import Random
 
 import pytest
 
-from partitions.api.admin.delays import copies
-from partitions.client import ClientError, TopicPartition, delays, imports, results
+from partitions.broker.api.admin.delays import copies
+from partitions.clients.kafka import ClientError, TopicPartition, delays, imports, results
 from tests.partitions.sim.test_delay_topics import Scene, after
 
 pytestmark = pytest.mark.sim

@@ -7,16 +7,16 @@ from collections import Counter
 import pytest
 
 from metadata.cluster.feature_levels import LEVEL_FEATURE
-from metadata.quorum import controller
-from partitions.api.admin.delays import request
-from partitions.api.data.deliveries import DelayedDeliveries
-from partitions.api.share_groups import dead_letters
-from partitions.client import ClientError
-from partitions.delays import control_entries, delivery, replicas
-from partitions.delays.cancellations import Cancellations
-from partitions.delays.delivery import PartitionDelivery
-from partitions.delays.index import limits
-from partitions.records import Codec, Record, split_batches
+from metadata.cluster.quorum import controller
+from partitions.broker.api.admin.delays import request
+from partitions.broker.api.data.deliveries import DelayedDeliveries
+from partitions.broker.api.share_groups import dead_letters
+from partitions.broker.delays import control_entries, delivery, replicas
+from partitions.broker.delays.cancellations import Cancellations
+from partitions.broker.delays.delivery import PartitionDelivery
+from partitions.broker.delays.index import limits
+from partitions.clients.kafka import ClientError
+from partitions.protocol.records import Codec, Record, split_batches
 from raftlog.boundary import PeriodicTask
 from tests.partitions.sim.test_delay_topics import DELAY_TOPIC, Scene, after
 

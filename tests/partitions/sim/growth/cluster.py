@@ -6,7 +6,7 @@ from collections import deque
 from functools import partial
 from unittest.mock import patch
 
-from partitions import wire
+from partitions.protocol import wire
 from partitions.testing import SimCluster
 from partitions.testing import broker as simulated
 from raftlog.testing.reactor import VirtualProcess

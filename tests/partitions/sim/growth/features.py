@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
-from partitions.client import CONTROLLER, CoordinatorDestination, LeaderDestination, configs, topics
-from partitions.client.groups.share_consumer import REJECT
-from partitions.coordinators.groups.share.bounds import reached
-from partitions.records import Record, build_batch
-from partitions.tools.admin import broker_views, delays
-from partitions.tools.admin.queues import settings, stats
-from partitions.tools.admin.tiering import states, stored
-from partitions.wire import ApiKey
-from tests.partitions.api.ordinary import error_codes
+from partitions.broker.coordinators.groups.share.bounds import reached
+from partitions.clients.kafka import (
+    CONTROLLER,
+    CoordinatorDestination,
+    LeaderDestination,
+    configs,
+    topics,
+)
+from partitions.clients.kafka.groups.share_consumer import REJECT
+from partitions.clients.tools.admin import broker_views, delays
+from partitions.clients.tools.admin.queues import settings, stats
+from partitions.clients.tools.admin.tiering import states, stored
+from partitions.protocol.records import Record, build_batch
+from partitions.protocol.wire import ApiKey
+from tests.partitions.broker.api.ordinary import error_codes
 from tests.partitions.sim.growth.cluster import SECOND_US, SETTINGS, MeteredCluster
 from tests.partitions.sim.growth.jobs import read_metrics, run_task, until_quiet
 from tests.partitions.sim.growth.requests import changed, join, over, repeated, usual

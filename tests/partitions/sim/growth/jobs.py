@@ -5,15 +5,15 @@ from __future__ import annotations
 import gc
 from functools import partial
 
-from partitions.broker.operations import sources_of
-from partitions.ops.collector import prepare, scrape
-from partitions.ops.requests import RequestCounters
-from partitions.ops.sources import ConnectionStatistics
-from partitions.replicas.preferred_leaders import MORE_US
+from partitions.broker.assembly.operations import sources_of
+from partitions.broker.ops.collector import prepare, scrape
+from partitions.broker.ops.requests import RequestCounters
+from partitions.broker.ops.sources import ConnectionStatistics
+from partitions.broker.replicas.preferred_leaders import MORE_US
+from partitions.protocol.wire import ApiKey, incremental_alter_configs
 from partitions.testing.tasks import Promise
-from partitions.wire import ApiKey, incremental_alter_configs
 from raftlog.boundary import PeriodicTask
-from tests.partitions.api.ordinary import error_codes
+from tests.partitions.broker.api.ordinary import error_codes
 from tests.partitions.sim.growth.cluster import SECOND_US
 from tests.partitions.sim.growth.requests import (
     DELETIONS,

@@ -5,17 +5,17 @@ from __future__ import annotations
 from copy import copy
 from itertools import chain, cycle
 
-from partitions import wire
-from partitions.api import BY_KEY
-from partitions.client import CoordinatorDestination, topics
-from partitions.coordinators.groups.classic.consumer_metadata import encode_assignment
-from partitions.records import Record, build_batch
-from partitions.wire import ApiKey
+from partitions.broker.api import BY_KEY
+from partitions.broker.coordinators.groups.classic.consumer_metadata import encode_assignment
+from partitions.clients.kafka import CoordinatorDestination, topics
+from partitions.protocol import wire
+from partitions.protocol.records import Record, build_batch
+from partitions.protocol.wire import ApiKey
 from raftlog.time_slices import slices
-from tests.partitions.api import ordinary
-from tests.partitions.api.streams_groups.kit import heartbeat_request, topology
+from tests.partitions.broker.api import ordinary
+from tests.partitions.broker.api.streams_groups.kit import heartbeat_request, topology
+from tests.partitions.protocol.wire.bodies import classes_of
 from tests.partitions.sim.growth.cluster import KINDS, PARTITIONS, SECOND_US, SESSION_MS
-from tests.partitions.wire.bodies import classes_of
 
 TOPIC_FIELDS = ("name", "topic", "topic_name")
 LIST_FIELDS = ("partitions", "partition_data", "partition_indexes")

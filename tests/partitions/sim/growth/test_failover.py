@@ -6,7 +6,7 @@ from functools import cache
 
 import pytest
 
-from partitions.replicas.assignments import AssignedReplicas
+from partitions.broker.replicas.assignments import AssignedReplicas
 from partitions.testing.logs import quiet_logs
 from raftlog.engine.network import links
 from tests.growth import assert_flat

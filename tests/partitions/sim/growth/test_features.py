@@ -7,15 +7,15 @@ from functools import partial
 
 import pytest
 
-from partitions.api.discovery import metadata
-from partitions.client import pipeline
-from partitions.delays import starts
-from partitions.ops import tiering
+from partitions.broker.api.discovery import metadata
+from partitions.broker.delays import starts
+from partitions.broker.ops import tiering
+from partitions.broker.tiering import service
+from partitions.clients.kafka import pipeline
+from partitions.clients.tools.admin import delays
+from partitions.clients.tools.admin.queues import lookup
+from partitions.clients.tools.admin.tiering import states
 from partitions.testing.logs import quiet_logs
-from partitions.tiering import service
-from partitions.tools.admin import delays
-from partitions.tools.admin.queues import lookup
-from partitions.tools.admin.tiering import states
 from tests.growth import lines_run
 from tests.partitions.sim.growth.cluster import LINES_PER_US
 from tests.partitions.sim.growth.features import PARTITIONS, FeatureCluster, jobs

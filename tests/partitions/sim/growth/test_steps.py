@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.api import APIS
+from partitions.broker.api import APIS
 from partitions.testing.logs import quiet_logs
 from tests.partitions.sim.growth.cluster import PARTITIONS, SizedCluster
 from tests.partitions.sim.growth.jobs import jobs

@@ -6,15 +6,15 @@ import struct
 from contextlib import suppress
 from copy import deepcopy
 
-from partitions import wire
-from partitions.api.registry import BY_KEY
-from partitions.client import ANY, ClientError, CoordinatorDestination, LeaderDestination
-from partitions.client.routing import KeyType
-from partitions.errors import ErrorCode
+from partitions.broker.api.registry import BY_KEY
+from partitions.clients.kafka import ANY, ClientError, CoordinatorDestination, LeaderDestination
+from partitions.clients.kafka.routing import KeyType
+from partitions.protocol import wire
+from partitions.protocol.errors import ErrorCode
+from partitions.protocol.wire import ApiKey, Message
 from partitions.testing.network import address_of
-from partitions.wire import ApiKey, Message
-from tests.partitions.api.streams_groups import kit as streams
-from tests.partitions.wire.bodies import classes_of
+from tests.partitions.broker.api.streams_groups import kit as streams
+from tests.partitions.protocol.wire.bodies import classes_of
 
 TOPIC = "t"
 NO_SUCH_GROUP = (ErrorCode.INVALID_GROUP_ID, ErrorCode.GROUP_ID_NOT_FOUND)
@@ -56,7 +56,7 @@ class Teller:
                 to or _destination(request), request, version=version, accept=accept, wait_s=2
             )
         except (struct.error, OverflowError) as error:
-            if "partitions/client" not in _files_of(error):
+            if "partitions/clients/kafka" not in _files_of(error):
                 raise
             self.client.close()
             self.errors.append(NO_SPACE)

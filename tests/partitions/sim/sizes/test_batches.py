@@ -6,37 +6,37 @@ from random import Random
 
 import pytest
 
-from metadata.settings.tiering import ENABLE, URL
-from partitions import wire
-from partitions.api.data import fetch_plan, recompression, record_checks
-from partitions.api.share_groups import fetch as share_fetch
-from partitions.client import (
+from metadata.cluster.settings.tiering import ENABLE, URL
+from partitions.broker.api.data import fetch_plan, recompression, record_checks
+from partitions.broker.api.share_groups import fetch as share_fetch
+from partitions.broker.coordinators.groups.share import reading as share_reading
+from partitions.broker.server import request_budget
+from partitions.broker.storage import closed_writes, reading, segment, syncing, time_check
+from partitions.broker.storage.compaction import index as compacted_index
+from partitions.broker.storage.compaction import reading as compaction_reading
+from partitions.broker.storage.compaction import writing as compaction_writing
+from partitions.broker.storage.log import partition_log
+from partitions.broker.storage.readers import budget
+from partitions.broker.storage.readers.pool import ReadLimits
+from partitions.broker.storage.remote import index as remote_index
+from partitions.broker.storage.remote import objects
+from partitions.clients.kafka import (
     CoordinatorDestination,
     LeaderDestination,
     TopicPartition,
     configs,
     records,
 )
-from partitions.client.configs import ConfigOwnerType
-from partitions.coordinators.groups.share import reading as share_reading
+from partitions.clients.kafka.configs import ConfigOwnerType
 from partitions.object_stores import seam
-from partitions.records import Record, build_batch, iter_records, split_batches
-from partitions.records import compression as codecs
-from partitions.records.scan import SCANNED_BYTES_MAX
-from partitions.server import request_budget
-from partitions.storage import closed_writes, reading, segment, syncing, time_check
-from partitions.storage.compaction import index as compacted_index
-from partitions.storage.compaction import reading as compaction_reading
-from partitions.storage.compaction import writing as compaction_writing
-from partitions.storage.log import partition_log
-from partitions.storage.readers import budget
-from partitions.storage.readers.pool import ReadLimits
-from partitions.storage.remote import index as remote_index
-from partitions.storage.remote import objects
+from partitions.protocol import wire
+from partitions.protocol.records import Record, build_batch, iter_records, split_batches
+from partitions.protocol.records import compression as codecs
+from partitions.protocol.records.scan import SCANNED_BYTES_MAX
+from partitions.protocol.wire import encoding
 from partitions.testing import SimCluster
 from partitions.testing import broker as simulated
 from partitions.testing.copies import check_copies, check_loops, settle
-from partitions.wire import encoding
 from raftlog.core import Timing, send_budget
 from raftlog.engine import references, snapshot_transfer, wal_sync
 from raftlog.engine.pacing import log_reads

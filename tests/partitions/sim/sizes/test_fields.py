@@ -9,7 +9,7 @@ import pytest
 
 from metadata.cluster.codec import ENTRY_BYTES_MAX, encode_entry
 from metadata.cluster.records import ScramCredential, ScramCredentialSet
-from metadata.settings.definition import STORED_BYTES_MAX
+from metadata.cluster.settings.definition import STORED_BYTES_MAX
 from partitions.testing import SimCluster
 from raftlog.disk.peer_addresses import read_addresses, write_addresses
 from raftlog.types import EntryKind

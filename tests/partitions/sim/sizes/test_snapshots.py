@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.storage.config import LogConfig
-from partitions.storage.snapshot_manifest import (
+from partitions.broker.storage.snapshot_manifest import (
     MANIFEST_BYTES_MAX,
     MANIFEST_NAME,
     SnapshotManifest,
@@ -13,10 +12,11 @@ from partitions.storage.snapshot_manifest import (
     encode_manifest,
     manifest_bytes,
 )
-from partitions.storage.states.controls import CLOCK_SAMPLES_MAX
-from partitions.storage.states.expiry import ClockSample
-from partitions.storage.states.log_states import StatesSnapshot
-from partitions.storage.states.producers import BATCHES_KEPT, KeptBatch, ProducerState
+from partitions.broker.storage.states.controls import CLOCK_SAMPLES_MAX
+from partitions.broker.storage.states.expiry import ClockSample
+from partitions.broker.storage.states.log_states import StatesSnapshot
+from partitions.broker.storage.states.producers import BATCHES_KEPT, KeptBatch, ProducerState
+from partitions.protocol.log_config import LogConfig
 from raftlog.engine import snapshot_transfer
 from raftlog.types import Configuration, LogPosition, ReplicaId, SnapshotMeta
 from tests.partitions.sim.test_compacted_followers import caught_up, compact_on, records, replica_of

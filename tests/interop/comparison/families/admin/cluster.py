@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from random import Random
 
-from partitions.client.cluster import QUORUM_TOPIC
-from partitions.wire import ApiKey
-from partitions.wire.permissions import DELEGATION_TOKENS
+from partitions.clients.kafka.cluster import QUORUM_TOPIC
+from partitions.protocol.wire import ApiKey
+from partitions.protocol.wire.permissions import DELEGATION_TOKENS
 from tests.interop.comparison.client import Client
 from tests.interop.comparison.families.choices import TIMEOUT_MS, coin, mostly, some
 from tests.interop.comparison.run import Family

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from partitions.wire import ApiKey
+from partitions.protocol.wire import ApiKey
 from tests.interop.comparison.client import Client, Topic
 from tests.interop.comparison.families.admin import security
 from tests.interop.comparison.families.choices import GROUP, LONG_MS, TIMEOUT_MS, TOPIC, some

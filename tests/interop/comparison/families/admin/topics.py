@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from partitions.wire import ApiKey
+from partitions.protocol.wire import ApiKey
 from tests.interop.comparison.client import Client
 from tests.interop.comparison.families.choices import TIMEOUT_MS, UNKNOWN_ID, coin, mostly, some
 from tests.interop.comparison.run import Family

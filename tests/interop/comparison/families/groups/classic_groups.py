@@ -6,7 +6,7 @@ import struct
 from dataclasses import dataclass, field
 from random import Random
 
-from partitions.wire import ApiKey
+from partitions.protocol.wire import ApiKey
 from tests.interop.comparison.client import Client, Topic
 from tests.interop.comparison.families.choices import LONG_MS, coin, mostly
 from tests.interop.comparison.families.groups import committed_offsets as offsets

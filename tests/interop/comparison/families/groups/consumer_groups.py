@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from random import Random
 
-from partitions.wire import ApiKey
+from partitions.protocol.wire import ApiKey
 from tests.interop.comparison.client import Client, Topic
 from tests.interop.comparison.families.choices import LONG_MS, TIMEOUT_MS, coin, mostly, some
 from tests.interop.comparison.families.groups import committed_offsets as offsets

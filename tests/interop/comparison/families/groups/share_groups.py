@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from random import Random
 
-from partitions.records import Record, build_batch, parse_header
-from partitions.wire import ApiKey
+from partitions.protocol.records import Record, build_batch, parse_header
+from partitions.protocol.wire import ApiKey
 from tests.interop.comparison.client import Client, Topic
 from tests.interop.comparison.families.choices import (
     GROUP,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from partitions.wire import ApiKey
+from partitions.protocol.wire import ApiKey
 from tests.interop.comparison.client import Client, Topic, errors
 from tests.interop.comparison.families.choices import LONG_MS, coin, mostly
 from tests.interop.comparison.families.groups import committed_offsets as offsets

@@ -1,0 +1,49 @@
+"""The SASL mechanism PLAIN (RFC 4616). The client sends its password, so the connection should be
+encrypted."""
+
+from __future__ import annotations
+
+import hmac
+from collections.abc import Mapping
+from typing import Final
+
+from partitions.broker.security.sasl.exchange import (
+    ACTS_AS,
+    UNKNOWN,
+    WRONG,
+    Authenticated,
+    SaslFailed,
+)
+
+NAME_BYTES_MAX: Final = 1024
+"""A user name or a password in a PLAIN message may have at most this many bytes."""
+
+
+def user_and_password(message: bytes) -> tuple[str, bytes]:
+    """Parse a PLAIN message into the user and the password. Raise SaslFailed if it is malformed, or
+    asks to act as another user."""
+    parts = message.split(b"\0")
+    if len(parts) != 3 or any(len(part) > NAME_BYTES_MAX for part in parts):
+        raise SaslFailed("the client's PLAIN message is malformed")
+    acts_as, name, password = parts
+    user = name.decode(errors="replace")
+    if acts_as not in (b"", name):
+        raise SaslFailed(ACTS_AS, user)
+    return user, password
+
+
+class PlainExchange:
+    """One PLAIN authentication against a fixed table of passwords; it takes a single message."""
+
+    def __init__(self, passwords: Mapping[str, str]) -> None:
+        """`passwords` maps each user's name to its password."""
+        self._passwords = passwords
+
+    def respond(self, message: bytes) -> Authenticated:
+        """Check the user and password in the message."""
+        user, password = user_and_password(message)
+        expected = self._passwords.get(user)
+        same = hmac.compare_digest(password, (expected or "").encode())
+        if not (user and expected and same):  # as in Kafka, neither may be empty
+            raise SaslFailed(UNKNOWN if expected is None else WRONG, user)
+        return Authenticated(user)

@@ -1,0 +1,201 @@
+"""Decides which changes of a Protobuf schema are compatible.
+
+Fields are matched by number, and messages by their name within the package. Renaming a field or
+changing an enum is always allowed, since neither changes the wire format.
+docs/reference/registry.md lists where the verdicts differ from Confluent's.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from typing import Final
+
+from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto
+from google.protobuf.descriptor_pb2 import FieldDescriptorProto as Field
+
+from partitions.clients.registry.formats.comparison import Break, Sides, Steps
+from partitions.clients.registry.formats.number_types import holds
+from partitions.clients.registry.formats.protobuf_text import type_name
+
+# Types of one family can read each other's bytes.
+_FAMILIES: Final = {
+    member: family[0]
+    for family in (
+        (Field.TYPE_INT32, Field.TYPE_INT64, Field.TYPE_UINT32, Field.TYPE_UINT64),
+        (Field.TYPE_INT32, Field.TYPE_BOOL, Field.TYPE_ENUM),
+        (Field.TYPE_SINT32, Field.TYPE_SINT64),
+        (Field.TYPE_STRING, Field.TYPE_BYTES),
+        (Field.TYPE_FIXED32, Field.TYPE_SFIXED32),
+        (Field.TYPE_FIXED64, Field.TYPE_SFIXED64),
+        (Field.TYPE_FLOAT,),
+        (Field.TYPE_DOUBLE,),
+    )
+    for member in family
+}
+_NUMBERS: Final = {
+    member: name
+    for name, members in {
+        "bool": (Field.TYPE_BOOL,),
+        "int32": (Field.TYPE_INT32, Field.TYPE_SINT32, Field.TYPE_SFIXED32, Field.TYPE_ENUM),
+        "int64": (Field.TYPE_INT64, Field.TYPE_SINT64, Field.TYPE_SFIXED64),
+        "uint32": (Field.TYPE_UINT32, Field.TYPE_FIXED32),
+        "uint64": (Field.TYPE_UINT64, Field.TYPE_FIXED64),
+    }.items()
+    for member in members
+}
+
+
+@dataclass(eq=False)
+class ProtobufMessage:
+    """A message type as the compatibility check sees it.
+
+    A whole .proto file is an unnamed message, in which its top-level messages are nested.
+    """
+
+    name: str  # It is without the package.
+    proto: DescriptorProto
+    file: FileDescriptorProto
+    types: dict[str, ProtobufMessage]  # These are all messages of the schema and its imports.
+    nested: dict[str, ProtobufMessage] = field(default_factory=dict)
+
+    def oneof(self, member: Field) -> str | None:
+        if member.HasField("oneof_index") and not member.proto3_optional:
+            return self.proto.oneof_decl[member.oneof_index].name
+        return None
+
+    def label(self, member: Field) -> str:
+        """Return a field's label as the .proto file has it, such as `repeated`, or "" without
+        one."""
+        is_written = self.file.syntax in ("", "proto2") and not self.oneof(member)
+        if is_written or member.proto3_optional or member.label != Field.LABEL_OPTIONAL:
+            return Field.Label.Name(member.label).removeprefix("LABEL_").lower()
+        return ""
+
+    def kind(self, member: Field) -> str:
+        if member.type in _FAMILIES:
+            return "scalar"
+        if self.types[member.type_name].proto.options.map_entry:
+            return "map"
+        return "group" if member.type == Field.TYPE_GROUP else "message"
+
+    def location(self, member: Field) -> str:
+        return f"the field {self.name}.{member.name} (number {member.number})"
+
+
+def index(file: FileDescriptorProto, imported: Iterable[FileDescriptorProto]) -> ProtobufMessage:
+    types: dict[str, ProtobufMessage] = {}
+
+    def add(parent: ProtobufMessage, protos: Iterable[DescriptorProto]) -> ProtobufMessage:
+        package = f".{parent.file.package}" if parent.file.package else ""
+        for proto in protos:
+            name = f"{parent.name}.{proto.name}".removeprefix(".")
+            message = add(ProtobufMessage(name, proto, parent.file, types), proto.nested_type)
+            parent.nested[proto.name] = types[f"{package}.{name}"] = message
+        return parent
+
+    roots = [ProtobufMessage("", DescriptorProto(), one, types) for one in (*imported, file)]
+    return [add(root, root.file.message_type) for root in roots][-1]
+
+
+@dataclass(frozen=True)
+class ProtobufRules:
+    sides: Sides
+
+    def __call__(self, reader: ProtobufMessage, writer: ProtobufMessage) -> Steps[ProtobufMessage]:
+        found = [*self._presence(reader, writer), *self._oneofs(reader, writer)]
+        if not reader.name and reader.file.package != writer.file.package:
+            packages = reader.file.package or "none", writer.file.package or "none"
+            found.append(self._changed("PACKAGE_CHANGED", "the package", *packages))
+        written = {one.number: one for one in writer.proto.field}
+        for one in reader.proto.field:
+            self.sides.budget.step()
+            if one.number in written:
+                changes = yield from self._field(reader, one, writer, written[one.number])
+                found += changes or self._newly_required(reader, one, written[one.number])
+        for name, message in writer.nested.items():
+            if message.proto.options.map_entry:
+                continue  # Its field has judged it.
+            if name in reader.nested:
+                found += yield reader.nested[name], message
+            else:
+                cause = f"is missing in {self.sides.reader}"
+                found.append(Break("MESSAGE_REMOVED", f"the message {message.name}", cause))
+        return found
+
+    def _field(
+        self, reader: ProtobufMessage, ours: Field, writer: ProtobufMessage, theirs: Field
+    ) -> Steps[ProtobufMessage]:
+        location = "" if reader.proto.options.map_entry else reader.location(ours)
+        names = type_name(ours).removeprefix("."), type_name(theirs).removeprefix(".")
+        kind = reader.kind(ours)
+        if kind != writer.kind(theirs):
+            kinds = f"a {kind} ({names[0]})", f"a {writer.kind(theirs)} ({names[1]})"
+            return [self._changed("FIELD_KIND_CHANGED", location, *kinds)]
+        if kind != "scalar":
+            inner = reader.types[ours.type_name], writer.types[theirs.type_name]
+            if kind != "map" and inner[0].name != inner[1].name:
+                return [self._changed("FIELD_NAMED_TYPE_CHANGED", location, *names)]
+            return [one._replace(field=one.field or location) for one in (yield inner)]
+        if _FAMILIES[ours.type] != _FAMILIES[theirs.type]:
+            return [self._changed("FIELD_SCALAR_KIND_CHANGED", location, *names)]
+        if ours.type in _NUMBERS and not holds(_NUMBERS[ours.type], _NUMBERS[theirs.type]):
+            changed = self._changed("FIELD_SCALAR_KIND_CHANGED", location, *names)
+            return [changed._replace(cause=f"{changed.cause}, which misreads some numbers")]
+        label, written = reader.label(ours), writer.label(theirs)
+        # Repeated numbers are packed, and a reader that expects a single one drops them all.
+        differs = label != written and (written == "repeated" or (label and written))
+        if differs and location and _FAMILIES[ours.type] != Field.TYPE_STRING:
+            return [
+                self._changed("FIELD_NUMERIC_LABEL_CHANGED", location, label or "single", written)
+            ]
+        return []
+
+    def _newly_required(self, reader: ProtobufMessage, ours: Field, theirs: Field) -> list[Break]:
+        if ours.label != Field.LABEL_REQUIRED or theirs.label == Field.LABEL_REQUIRED:
+            return []
+        cause = f"is required in {self.sides.reader}, but not in {self.sides.writer}"
+        return [Break("REQUIRED_FIELD_ADDED", reader.location(ours), cause)]
+
+    def _presence(self, reader: ProtobufMessage, writer: ProtobufMessage) -> Iterator[Break]:
+        ours = {one.number for one in reader.proto.field}
+        theirs = {one.number for one in writer.proto.field}
+        for one in reader.proto.field:
+            if one.number not in theirs and one.label == Field.LABEL_REQUIRED:
+                cause = f"is required, and missing in {self.sides.writer}"
+                yield Break("REQUIRED_FIELD_ADDED", reader.location(one), cause)
+        # A oneof may go as a whole. Otherwise a lost member looks like a oneof that is not set.
+        kept = {reader.oneof(one) for one in reader.proto.field}
+        kept |= {writer.oneof(one) for one in writer.proto.field if one.number in ours}
+        for one in writer.proto.field:
+            oneof = writer.oneof(one)
+            if one.number not in ours and oneof and oneof in kept:
+                cause = f"of the oneof {oneof} is missing in {self.sides.reader}"
+                yield Break("ONEOF_FIELD_REMOVED", writer.location(one), cause)
+            elif one.number not in ours and one.label == Field.LABEL_REQUIRED:
+                cause = f"is required, and missing in {self.sides.reader}"
+                yield Break("REQUIRED_FIELD_REMOVED", writer.location(one), cause)
+
+    def _oneofs(self, reader: ProtobufMessage, writer: ProtobufMessage) -> Iterator[Break]:
+        """Report fields that the writer can set together, but that the reader has in one oneof."""
+        origins = {one.number: writer.oneof(one) or one.number for one in writer.proto.field}
+        members: dict[str, list[Field]] = {}
+        for one in reader.proto.field:
+            if (oneof := reader.oneof(one)) and one.number in origins:
+                members.setdefault(oneof, []).append(one)
+        for oneof, fields in members.items():
+            sources = {origins[one.number] for one in fields}
+            if len(sources) > 1:
+                several = sum(isinstance(source, int) for source in sources) > 1
+                yield Break(
+                    "MULTIPLE_FIELDS_MOVED_TO_ONEOF"
+                    if several
+                    else "FIELD_MOVED_TO_EXISTING_ONEOF",
+                    f"the oneof {reader.name}.{oneof}",
+                    f"keeps only one of the fields {', '.join(one.name for one in fields[:20])}, "
+                    f"of which {self.sides.writer} can set several",
+                )
+
+    def _changed(self, kind: str, location: str, ours: str, theirs: str) -> Break:
+        cause = f"is {theirs} in {self.sides.writer}, but {ours} in {self.sides.reader}"
+        return Break(kind, location, cause)

@@ -1,0 +1,60 @@
+"""Tells the user that a read waits for open transactions, or lacks records because of them.
+
+`partitions.clients.kafka.read_ends` has the rule.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Final, TypeVar
+
+from partitions.clients.kafka import Client, TopicPartition
+from partitions.clients.kafka.read_ends import ReadEnds, await_final_records
+from partitions.clients.tools.admin.topic_partitions import TopicAndPartition
+from partitions.clients.tools.errors import Differs
+from partitions.clients.tools.notices import waiting
+from partitions.protocol.records.unpacking import ALL_TIMES
+
+P = TypeVar("P", bound=TopicAndPartition)
+
+_NAMED_MAX: Final = 10
+
+
+async def read_ends(
+    client: Client,
+    ends: Mapping[P, int],
+    wanted: Mapping[P, range],
+    patience_s: float,
+    times: range = ALL_TIMES,
+    on_step: Callable[[], object] = lambda: None,
+) -> ReadEnds:
+    """Run `await_final_records`, and report a long wait."""
+    with waiting(f"waiting up to {patience_s:g} s for open transactions that hold back records"):
+        return await await_final_records(
+            client,
+            {TopicPartition(*partition): end for partition, end in ends.items()},
+            {TopicPartition(*partition): offsets for partition, offsets in wanted.items()},
+            patience_s,
+            times=times,
+            on_step=on_step,
+        )
+
+
+def lacking_ends(found: ReadEnds) -> dict[TopicAndPartition, int]:
+    """Return the ends of the partitions in which a read lacks records."""
+    return {partition: found.ends[partition] for partition in found.held_back}
+
+
+def held_back_failure(ends: Mapping[TopicAndPartition, int]) -> Differs:
+    """Return the failure of a read that lacks records after these last stable offsets."""
+    names = [
+        f"{topic} partition {partition} from offset {end}"
+        for (topic, partition), end in sorted(ends.items())[:_NAMED_MAX]
+    ]
+    if len(ends) > _NAMED_MAX:
+        names.append(f"and {len(ends) - _NAMED_MAX} more")
+    return Differs(
+        f"records are missing, because an open transaction holds back {', '.join(names)}",
+        "end it, or wait longer with --timeout. `quorate txn list --state Ongoing` shows open "
+        "transactions, and `quorate txn list --hanging` those that no coordinator will end",
+    )

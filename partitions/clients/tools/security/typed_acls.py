@@ -1,0 +1,111 @@
+"""Builds an ACL from what a person has typed, for `quorate acl` and the console.
+
+Brokers store any text, as Kafka's do. An ACL that denies, but can match nothing, would look like a
+protection. So a slip either gives the ACL that was meant, or an error.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from metadata.cluster.acls import (
+    GROUP_PREFIX,
+    OPERATIONS_ON,
+    WILDCARD,
+    Acl,
+    AclOperation,
+    AclPermission,
+    AclResourceType,
+    PatternType,
+)
+from metadata.cluster.decisions.acls import CLUSTER_NAME, acl_fault
+from metadata.cluster.decisions.topics import name_fault
+from partitions.clients.tools.errors import Invalid
+from partitions.clients.tools.security.acls import word
+
+USER_PREFIX: Final = "User:"
+EVERYBODY: Final = f"{USER_PREFIX}{WILDCARD}"
+_SUBJECT: Final = re.compile(r"[A-Z]+=.*,[ ]*[A-Z]+=.*")
+_SPACE_IN_SUBJECT: Final = re.compile(r"(?<!\\), +(?=[A-Z]+=)")
+
+
+def typed_acl(
+    principal: str,
+    permission: AclPermission,
+    operation: AclOperation,
+    resource: AclResourceType,
+    name: str,
+    pattern: PatternType,
+    host: str,
+) -> Acl:
+    """Return the ACL that was meant, or raise Invalid if it could match no request."""
+    if not applies(operation, resource):
+        known = ", ".join(word(AclOperation, each) for each in OPERATIONS_ON[resource])
+        raise Invalid(
+            f"a {word(AclResourceType, resource)} has no operation "
+            f"{word(AclOperation, operation)}: use {known} or all"
+        )
+    if resource is AclResourceType.CLUSTER:
+        name, pattern = CLUSTER_NAME, PatternType.LITERAL
+    name = _resource_name(resource, name, pattern)
+    acl = Acl(
+        resource, name, pattern, typed_principal(principal), host.strip(), operation, permission
+    )
+    if fault := acl_fault(acl):
+        raise Invalid(fault)
+    return acl
+
+
+def applies(operation: AclOperation, resource: AclResourceType) -> bool:
+    """Return whether some request needs this operation on a resource of this type."""
+    return operation is AclOperation.ALL or operation in OPERATIONS_ON[resource]
+
+
+def typed_principal(text: str) -> str:
+    """Return `User:NAME` or `Group:NAME`. Text that begins with neither is a user's name."""
+    if text.strip().casefold() == "everybody":
+        return EVERYBODY
+    kind, colon, rest = text.partition(":")
+    prefix = f"{kind.strip().capitalize()}{colon}"
+    if prefix in ("Users:", "Groups:"):
+        raise Invalid(
+            f"a principal begins with {USER_PREFIX} or {GROUP_PREFIX}, not with {prefix}. "
+            f"If that is part of a user's name, put {USER_PREFIX} before it"
+        )
+    if prefix == GROUP_PREFIX:
+        name = typed_name(rest, "group")
+        if name == WILDCARD:
+            raise Invalid("groups have no wildcard; `everybody` means all users")
+        return GROUP_PREFIX + name
+    name = typed_name(rest if prefix == USER_PREFIX else text, "user")
+    if _SUBJECT.fullmatch(name):  # Brokers write a certificate's subject without these spaces.
+        name = _SPACE_IN_SUBJECT.sub(",", name)
+    return USER_PREFIX + name
+
+
+def typed_name(text: str, of: str) -> str:
+    """Return a name without the spaces around it. Raise Invalid if nothing is left, or if it has
+    characters that a list would not show."""
+    name = text.strip()
+    if not name:
+        raise Invalid(f"the {of}'s name is missing")
+    if not name.isprintable():
+        raise Invalid(f"the {of}'s name {name[:80]!r} has an invisible character: remove it")
+    return name
+
+
+def _resource_name(resource: AclResourceType, text: str, pattern: PatternType) -> str:
+    name = typed_name(text, word(AclResourceType, resource))
+    is_prefix = pattern is PatternType.PREFIXED
+    if name == WILDCARD:
+        if is_prefix:
+            raise Invalid(f"{WILDCARD} means all only as a whole name: do not make it a prefix")
+    elif resource is AclResourceType.TOPIC:
+        if name.endswith(WILDCARD):
+            start = name.rstrip(WILDCARD)[:80]
+            raise Invalid(f"no topic can be called {name[:80]!r}: give {start!r} as a prefix")
+        # The prefixes `.` and `..` are no names themselves, but begin some.
+        if fault := name_fault(name.replace(".", "_") if is_prefix else name):
+            raise Invalid(f"no topic can be called {name[:80]!r}: a name {fault}")
+    return name

@@ -1,0 +1,13 @@
+# Written by `python -m docs.generators.wire_stubs`; do not edit. Versions 0-4.
+from collections.abc import Sequence
+from partitions.protocol.wire.messages import Message, Records, Request, Response
+
+class HeartbeatRequest(Request[HeartbeatResponse]):
+    group_id: str = ...
+    generation_id: int = ...
+    member_id: str = ...
+    group_instance_id: str | None = ...  # 3-4
+
+class HeartbeatResponse(Response):
+    throttle_time: int = ...  # 1-4
+    error_code: int = ...

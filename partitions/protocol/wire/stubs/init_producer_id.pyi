@@ -1,0 +1,19 @@
+# Written by `python -m docs.generators.wire_stubs`; do not edit. Versions 0-6.
+from collections.abc import Sequence
+from partitions.protocol.wire.messages import Message, Records, Request, Response
+
+class InitProducerIdRequest(Request[InitProducerIdResponse]):
+    transactional_id: str | None = ...
+    transaction_timeout: int = ...
+    producer_id: int = ...  # 3-6
+    producer_epoch: int = ...  # 3-6
+    enable2_pc: bool = ...  # 6-6
+    keep_prepared_txn: bool = ...  # 6-6
+
+class InitProducerIdResponse(Response):
+    throttle_time: int = ...
+    error_code: int = ...
+    producer_id: int = ...
+    producer_epoch: int = ...
+    ongoing_txn_producer_id: int = ...  # 6-6
+    ongoing_txn_producer_epoch: int = ...  # 6-6

@@ -1,6 +1,0 @@
-# Written by `python -m docs.generators.wire_stubs`; do not edit. Versions 0-0.
-from collections.abc import Sequence
-from partitions.wire.messages import Message, Records, Request, Response
-
-class EndTxnMarker(Message):
-    coordinator_epoch: int = ...

@@ -1,0 +1,29 @@
+"""Requests about a transaction whose outcome is not known in time are repeated by their clients."""
+
+from __future__ import annotations
+
+import pytest
+
+from partitions.protocol.errors import ErrorCode
+from tests.partitions.broker.api.client import Client
+from tests.partitions.broker.api.groupkit import coordinating
+from tests.partitions.broker.api.ordinary import error_codes
+from tests.partitions.broker.api.transactionkit import (
+    OPEN,
+    coordinate,
+    transaction_record,
+    transaction_requests,
+)
+
+TIMEOUT_US = 5_000_000
+
+
+@pytest.mark.parametrize("key", [24, 25, 26])
+def test_a_late_commit_is_not_taken_for_a_failed_one(key: int) -> None:
+    services, _ = coordinating()
+    coordinate(services, transaction_record(OPEN._replace(partitions=frozenset())))
+    client = Client(services)
+    client.send(key, 3, transaction_requests(key)[key]())
+    services.reactor.advance(TIMEOUT_US)
+    ((_, answer),) = client.receive()
+    assert set(error_codes(answer)) - {0} == {ErrorCode.COORDINATOR_NOT_AVAILABLE}

@@ -1,0 +1,1 @@
+"""Tests of partitions.broker.storage, on a virtual disk that loses what was not synced."""

@@ -1,0 +1,56 @@
+"""Uploaded segments expire by their arrival, and a restore is a new one."""
+
+from __future__ import annotations
+
+import pytest
+
+from metadata.cluster.settings.tiering import RESTORE_FROM, RESTORE_OFFSETS
+from partitions.broker.storage.log.uploads import UploadPlanner
+from partitions.broker.tiering.restore import TieredRestore
+from partitions.protocol.records import Record, build_batch
+from partitions.testing.network import US
+from tests.partitions.broker.tiering.rig import ON, TOPIC, Rig
+from tests.partitions.clients.copy.kit import mutate
+
+SETTINGS = ON | {"retention.ms": "20000"}
+
+
+def test_uploads_and_their_restored_copies_stay_for_the_retention():
+    rig = Rig(log_retention_check_interval_ms="500")
+
+    async def starts_at(second, topic):
+        await rig.cluster.sleep(second * US - rig.cluster.reactor.now_us() + began_us)
+        return {each.log_start_offset for each in rig.cluster.replicas(topic, 0).values()}
+
+    async def story():
+        nonlocal began_us
+        await rig.create(SETTINGS)
+        began_us = rig.cluster.reactor.now_us()
+        batch = bytes(build_batch([Record(value=bytes(1000))], base_timestamp=1000))
+        for _ in range(3):
+            await rig.client.produce(TOPIC, 0, batch)
+        assert await starts_at(10, TOPIC) == {0}
+        assert rig.leader.local_start_offset == 3
+        source = {RESTORE_FROM: rig.folder, RESTORE_OFFSETS: "0-2"}
+        await rig.client.create_topic("again", 1, 1, SETTINGS | source)
+        await rig.client.create_topic("old", 1, 1, SETTINGS | source | by_timestamp)
+        assert (await starts_at(15, "old"), await starts_at(19, TOPIC)) == ({2}, {0})
+        assert await starts_at(22, TOPIC) == {3}
+        assert (await starts_at(29, "again"), await starts_at(34, "again")) == ({0}, {2})
+
+    began_us, by_timestamp = 0, {"retention.basis": "timestamp"}
+    rig.run(story())
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize(
+    "function, right, wrong",
+    [
+        (UploadPlanner._upload_of, "log.file_at(scan.end - 1).arrived_ms", "-1"),
+        (TieredRestore.copy_next, "self._wall_ms()", "-1"),
+    ],
+)
+def test_mutant_is_caught(function, right, wrong, monkeypatch):
+    mutate(monkeypatch, function, right, wrong)
+    with pytest.raises(AssertionError):
+        test_uploads_and_their_restored_copies_stay_for_the_retention()

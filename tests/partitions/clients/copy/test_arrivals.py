@@ -1,0 +1,64 @@
+"""A restore and a mirror are new arrivals, so old records stay without a lifted retention."""
+
+from __future__ import annotations
+
+import pytest
+
+from partitions.clients.copy.mirror.opening import Opening
+from partitions.clients.copy.mirror.promotion import Promotion
+from partitions.testing.reading import bounds
+from tests.partitions.clients.copy.kit import SECOND_US, mutate, tell
+from tests.partitions.clients.copy.pair import everything
+from tests.partitions.clients.copy.stories import settings_of
+
+RETENTION = {"retention.ms": "30000"}
+
+
+async def backfill(site, settings=RETENTION):
+    await site.topic("t", 1, settings)
+    await site.write("t", b"v", at_ms=1000)
+
+
+async def copied(site, kind):
+    await backfill(site)
+    await site.sleep(15 * SECOND_US)
+    if kind == "backup":
+        await site.backup()
+        outcome = await site.restore()
+        assert outcome.differences == []
+    else:
+        await site.process().mirror().cycle()
+        outcome = await Promotion(site.old, site.new, everything).run(0)
+    assert not outcome.notices
+    await site.sleep(25 * SECOND_US)
+    assert [await bounds(each, "t") for each in (site.old, site.new)] == [(1, 1), (0, 1)]
+    await site.sleep(10 * SECOND_US)
+    assert await bounds(site.new, "t") == (1, 1)
+
+
+@pytest.mark.parametrize("kind", ["backup", "mirror"])
+def test_a_copy_keeps_old_records_for_its_own_retention(kind):
+    tell(copied, kind)
+
+
+async def copied_without_arrivals(site):
+    """The copy gets its records as below feature level 12, and the source counts from arrival."""
+    await backfill(site, RETENTION | {"retention.basis": "timestamp", "retention.ms": "-1"})
+    mirror = site.process().mirror()
+    await mirror.cycle()
+    await site.configure("t", RETENTION | {"retention.basis": "arrival"})
+    await site.write("t", b"v", at_ms=1000)
+    await mirror.cycle()
+    await Promotion(site.old, site.new, everything).run(0)
+    assert (await settings_of(site.new, "t"))["retention.ms"] == "-1"
+
+
+def test_a_promotion_protects_records_that_were_copied_without_their_arrival():
+    tell(copied_without_arrivals, settings={"log.retention.check.interval.ms": "3600000"})
+
+
+@pytest.mark.guard
+def test_mutant_that_trusts_every_copy_is_caught(monkeypatch):
+    mutate(monkeypatch, Opening._lift_retention, "not in journal.section(ARRIVALS)", "is None")
+    with pytest.raises(AssertionError):
+        test_a_promotion_protects_records_that_were_copied_without_their_arrival()

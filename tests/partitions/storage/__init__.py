@@ -1,1 +1,0 @@
-"""Tests of partitions.storage, on a virtual disk that loses what was not synced."""
