@@ -13,5 +13,5 @@ Rules that brokers apply, and that clients predict:
 - `redelivery_backoff` is a share group's pause between deliveries.
 - `lag` is how far a group is behind.
 
-Only `urls` does I/O: it fetches keys and tokens from identity providers.
+Only `urls` uses the network: it fetches keys and tokens from identity providers.
 """

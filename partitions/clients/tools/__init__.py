@@ -17,7 +17,6 @@ Rules:
 
 - Nothing here prints, or knows of click. Results are returned, and `notices` passes warnings and
   progress to the program's callback.
-- This folder and `partitions.broker.server` never import each other.
 - Every command imports `errors` and `notices`, so these import nothing of ours.
 
 Start reading at `admin.connecting`.
