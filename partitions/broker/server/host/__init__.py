@@ -4,7 +4,8 @@ There is no logic of Kafka or Raft here. Peers are served by `raftlog.host.mesh`
 
 - `process` runs a broker from start to exit (`run_broker`), with `shutdown` and `systemd`.
 - `listener` serves Kafka clients, with `connections`, `stalled_clients` and `tls`.
-- `blocked_loop` disconnects the clients while a hanging volume blocks the event loop.
+- `blocked_loop` disconnects the clients while a hanging volume blocks the event loop, and
+  `slow_start` those of the admin port while many replicas are opened.
 - `authentication_threads` and `key_sets` do the blocking parts of authentication.
 - `admin` serves the HTTP port for metrics and health, and `store` runs the key-value store.
 - `compaction` runs compactions in child processes.

@@ -54,6 +54,7 @@ from partitions.broker.server.host.machine_limits import (
 )
 from partitions.broker.server.host.setup_log import log_setup_problems
 from partitions.broker.server.host.shutdown import end, end_at_next, unless_stopped
+from partitions.broker.server.host.slow_start import turning_away
 from partitions.broker.server.host.stalled_clients import StallDetector
 from partitions.broker.server.host.store import once_open, serve_store
 from partitions.broker.server.host.systemd import Notifier
@@ -197,7 +198,8 @@ class _Process:
         mesh = self._make_mesh(sockets.peer, reactor, lines)
         sync = not settings.switch("unsafe.no.fsync")
         compactor = CompactionProcesses(reactor, str(self._fs.root), sync=sync)
-        broker = self._make_broker(self._addresses(sockets), reactor, mesh, compactor)
+        with turning_away(sockets.admin):
+            broker = self._make_broker(self._addresses(sockets), reactor, mesh, compactor)
         limits, request_budget = self._request_limits()
         broker.memory_wait_us = request_budget.longest_wait_us
         descriptors, boundary = self._descriptors, broker.engine.boundary
