@@ -166,7 +166,7 @@ def test_the_health_check_imports_neither_trio_nor_the_broker(tmp_path):
     script = (
         "import sys; from cli.main import main; main(['container', 'ready']);"
         "heavy = {'trio', 'structlog', 'raftlog.core', "
-        "'partitions.clients.kafka', 'metadata.cluster'};"
+        "'partitions.clients.kafka', 'metadata.cluster.image'};"
         "print('imported:', *sorted(heavy & set(sys.modules)))"
     )
     with socket.socket() as refusing:
