@@ -2,8 +2,11 @@
 
 Elections cost messages and syncs. If thousands of groups hold them at once, none is answered in
 time, all start over, and no leader is ever elected. So only some groups campaign at a time, and the
-others queue. The limit adapts like TCP's congestion window: each quick campaign raises it by one,
-and slow ones halve it. The metadata group never queues.
+others queue. The metadata group never queues.
+
+The limit adapts like TCP's congestion window: each quick campaign raises it by one, and slow ones
+halve it. A slow disk or other work delays a campaign however few there are. So up to `SLOTS_SLOW`,
+one that is won at the first attempt counts as quick.
 
 The queue begins with the groups in which this replica is to campaign first (`Group.campaign`), the
 latest written at the front. So clients do not wait for the elections of idle partitions. The other
@@ -29,6 +32,8 @@ SLOTS = threshold(32, tiny=(2,))
 SLOTS_MAX = 512
 """The limit on simultaneous campaigns starts at `SLOTS`, and adapts between `SLOTS_MIN` and
 `SLOTS_MAX`."""
+SLOTS_SLOW = threshold(128, tiny=(2,))
+"""The limit while campaigns are slow, but won at the first attempt."""
 HOPELESS_MAX = threshold(16, tiny=(1,))
 """How many groups may campaign although a majority of their voters is unreachable."""
 _LAST = 1 - NEVER_US
@@ -52,6 +57,8 @@ class Campaigns:
         """After this long, an election no longer counts towards the limit."""
         self.under_way: dict[int, int] = {}
         """When each election that counts towards the limit began, by group id."""
+        self._terms: dict[int, int] = {}
+        """The term in which each of these elections began."""
         self._waiting: dict[int, tuple[int, Group]] = {}
         """The groups that wait for permission to campaign, by id, each with its priority. Lower
         numbers go first."""
@@ -80,6 +87,7 @@ class Campaigns:
         self._waiting.pop(group.id, None)
         group.campaigns_first = False
         self.under_way[group.id] = now_us
+        self._terms[group.id] = group.node.term
         return True
 
     def _enqueue(self, group: Group) -> None:
@@ -117,10 +125,12 @@ class Campaigns:
                 return
             if took_us < self._timeout_us:
                 return
-        if took_us < self._quick_us:
+        won_at_once = node.confirmed and node.term == self._terms[group.id] + 1
+        if took_us < self._quick_us or (won_at_once and self._slots <= SLOTS_SLOW):
             self._slots = min(self._slots + 1, SLOTS_MAX)
         elif now_us - self._shrunk_us > self._quick_us:
-            self._slots, self._shrunk_us = max(self._slots // 2, SLOTS_MIN), now_us
+            self._slots = max(self._slots // 2, SLOTS_SLOW if won_at_once else SLOTS_MIN)
+            self._shrunk_us = now_us
         self._release(group, now_us)
 
     def forget(self, group: Group, now_us: int) -> None:
@@ -131,6 +141,7 @@ class Campaigns:
     def _release(self, group: Group, now_us: int) -> None:
         self._waiting.pop(group.id, None)
         self.under_way.pop(group.id, None)
+        self._terms.pop(group.id, None)
         while self._order and len(self.under_way) < self._slots:
             following = self._waiting.pop(heappop(self._order)[2], None)
             if following is not None:

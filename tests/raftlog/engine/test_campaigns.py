@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from raftlog.core import Timing
-from raftlog.engine.campaigns import HOPELESS_MAX, SLOTS, SLOTS_MIN, Campaigns
+from raftlog.engine.campaigns import HOPELESS_MAX, SLOTS, SLOTS_MIN, SLOTS_SLOW, Campaigns
 from raftlog.engine.group import NEVER_US
 from raftlog.types import METADATA_GROUP, Role
 
@@ -30,15 +30,16 @@ class World:
         """That ask at time 0."""
         found = []
         for number in numbers:
-            node = SimpleNamespace(role=Role.FOLLOWER, confirmed=False)
+            node = SimpleNamespace(role=Role.FOLLOWER, confirmed=False, term=0)
             found.append(
                 SimpleNamespace(id=number, node=node, written_us=written, campaigns_first=first)
             )
             self.ask(found[-1], 0)
         return found
 
-    def win(self, group: Any, now_us: int) -> None:
+    def win(self, group: Any, now_us: int, attempts: int = 1) -> None:
         group.node.role, group.node.confirmed = Role.LEADER, True
+        group.node.term += attempts
         self.campaigns.update(group, now_us)
 
 
@@ -67,15 +68,25 @@ def test_those_written_last_leave_the_queue_first_on_the_replica_that_campaigns_
     assert not newer[0].campaigns_first
 
 
-def test_slow_ones_halve_the_slots_down_to_the_least() -> None:
+def test_slow_ones_that_were_repeated_halve_the_slots_down_to_the_least() -> None:
     world = World()
     groups = world.groups(*range(1, 3 * SLOTS))
     slow = TIMING.election_max_us
     for number, group in enumerate(groups[: SLOTS - SLOTS_MIN], 1):
-        world.win(group, slow * number)
+        world.win(group, slow * number, attempts=2)
         assert len(world.begun) == SLOTS
-    world.win(groups[SLOTS - SLOTS_MIN], slow * SLOTS)
+    world.win(groups[SLOTS - SLOTS_MIN], slow * SLOTS, attempts=2)
     assert len(world.begun) == SLOTS + 1
+
+
+def test_slow_ones_that_are_won_at_once_keep_many_slots() -> None:
+    world = World()
+    world.groups(*range(1, 10 * SLOTS_SLOW))
+    now_us = 0
+    for won in range(3 * SLOTS_SLOW):
+        now_us += TIMING.election_max_us
+        world.win(world.begun[won], now_us)
+    assert len(world.campaigns.under_way) in (SLOTS_SLOW, SLOTS_SLOW + 1)
 
 
 def test_one_without_answers_holds_up_the_others_for_a_while_only() -> None:
