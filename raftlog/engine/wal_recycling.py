@@ -37,8 +37,10 @@ WAIT_US_EACH = 3_000
 """If `MANY_LOGS` or more groups' logs must be synced before old segments of the write-ahead log can
 be recycled, the recycling is postponed by this time for each log."""
 START_SEGMENTS_MAX = 2
-"""After a start, old segments of the write-ahead log are recycled without the usual delay if there
-are more than this many. Otherwise a process that always exits early would pile them up."""
+PILED_UP_US_EACH = 1_000
+"""If a start finds more than `START_SEGMENTS_MAX` old segments, their recycling waits only this
+long for each log, which is about the time of its election. Otherwise a process that always exits
+early would pile them up."""
 TURNS = 5
 TURN_US = 100_000
 """Each node delays the recycling of its write-ahead log by (node id % `TURNS`) times this, so that
@@ -172,16 +174,17 @@ class WalRecycler:
             return
         if self._due_us is None:
             is_piled_up = is_starting and len(segments) > START_SEGMENTS_MAX
-            self._due_us = now_us + (0 if is_piled_up else self._delay_us(segments[-1]))
+            each_us = PILED_UP_US_EACH if is_piled_up else WAIT_US_EACH
+            self._due_us = now_us + self._delay_us(segments[-1], each_us)
         if now_us < self._due_us and not wal.is_long and wal.may_grow():
             self._later(self._due_us - now_us, self._work)
         else:
             self._begin(segments)
 
-    def _delay_us(self, last: int) -> int:
+    def _delay_us(self, last: int, each_us: int) -> int:
         logs = len(self._wal.dirty_through(last))
         turn_us = self._turn * min(TURN_US, self._segment_us // (4 * TURNS))
-        return turn_us + (WAIT_US_EACH * logs if logs >= MANY_LOGS else 0)
+        return turn_us + (each_us * logs if logs >= MANY_LOGS else 0)
 
     def _drop_spares(self) -> None:
         if not self.is_busy:

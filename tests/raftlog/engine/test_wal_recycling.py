@@ -74,6 +74,17 @@ def test_processes_that_end_while_they_wait_pile_up_no_segments(monkeypatch) -> 
         assert node.engine.wal.statistics().parts <= wal_recycling.START_SEGMENTS_MAX + 1
 
 
+def test_piled_up_segments_wait_for_the_elections(monkeypatch) -> None:
+    monkeypatch.setattr(wal_recycling, "PILED_UP_US_EACH", 500_000)
+    rig, node = restarted(monkeypatch, 4)
+    for _ in range(wal_recycling.START_SEGMENTS_MAX):
+        restart(rig)
+    assert all(map(rig.leader, rig.group_ids))
+    assert node.engine.wal.statistics().parts == wal_recycling.START_SEGMENTS_MAX + 2
+    rig.run(2.0)
+    assert node.engine.wal.statistics().parts == 1
+
+
 def test_nothing_is_put_off_on_a_disk_with_little_space(monkeypatch) -> None:
     rig, node = restarted(monkeypatch, 4)
     node.disk.capacity_bytes = 100 * WAL_SEGMENT_BYTES
