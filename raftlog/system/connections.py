@@ -23,7 +23,7 @@ def _set_tcp(sock: socket.socket, name: str, value: int) -> bool:
     """
     try:
         sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         return False
     return True
 
@@ -69,9 +69,15 @@ def keep_alive(sock: socket.socket, kind: ConnectionKind) -> None:
     _set_tcp(sock, "TCP_USER_TIMEOUT", timeout_s * 1000)
 
 
+_NOTSENT_LOWAT: Final = 25
+"""Linux's TCP_NOTSENT_LOWAT, which builds of Python for old C libraries lack."""
+
+
 def limit_unsent(sock: socket.socket, size: int) -> None:
     """Make the kernel queue only about `size` bytes beyond those in flight, where it can."""
-    _set_tcp(sock, "TCP_NOTSENT_LOWAT", size)
+    if not _set_tcp(sock, "TCP_NOTSENT_LOWAT", size) and sys.platform == "linux":
+        with suppress(OSError):
+            sock.setsockopt(socket.IPPROTO_TCP, _NOTSENT_LOWAT, size)
 
 
 _LAST_ACK: Final = slice(56, 60)

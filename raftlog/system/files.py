@@ -31,6 +31,7 @@ _KEEPS_BLOCKS: Final = 0x1 | 0x2 | 0x10 | 0x8000
 _GET_GEOMETRY: Final = 0x8100587E
 _GEOMETRY: Final = struct.Struct("=I80xI168x")
 """The size of a block and the blocks in a stripe, from XFS_IOC_FSGEOMETRY."""
+_MFD_CLOEXEC: Final = 1
 
 
 def sync(descriptor: int, *, data_only: bool = False) -> None:
@@ -69,7 +70,7 @@ def _sync_file_range() -> Callable[[int, int, int, int], int] | None:
         import ctypes  # few processes need it
 
         call = ctypes.CDLL(None).sync_file_range
-    except (ImportError, OSError, AttributeError):
+    except ImportError, OSError, AttributeError:
         return None
     call.argtypes = [ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint]
     return call
@@ -129,17 +130,12 @@ def secret_file(data: bytes) -> Iterator[str]:
     On a system that has no paths for descriptors, this falls back to a temporary file that only
     this user can read.
     """
-    if hasattr(os, "memfd_create") and kernel.has_proc():
-        try:
-            descriptor = os.memfd_create("secret")
-        except OSError:
-            pass
-        else:
-            with open(descriptor, "wb") as file:
-                file.write(data)
-                file.flush()
-                yield f"/proc/self/fd/{descriptor}"
-            return
+    if kernel.has_proc() and (descriptor := _memory_file()) >= 0:
+        with open(descriptor, "wb") as file:
+            file.write(data)
+            file.flush()
+            yield f"/proc/self/fd/{descriptor}"
+        return
     with _filled_pipe(data) as descriptor:
         if os.path.exists(f"/dev/fd/{descriptor}"):
             yield f"/dev/fd/{descriptor}"
@@ -148,6 +144,19 @@ def secret_file(data: bytes) -> Iterator[str]:
         temporary.write(data)
         temporary.flush()
         yield temporary.name
+
+
+def _memory_file() -> int:
+    """Return the descriptor of a new file in memory, or -1 if the system has none.
+
+    Builds of Python for old C libraries, such as conda-forge's, lack `os.memfd_create`.
+    """
+    try:
+        import ctypes  # few processes need it
+
+        return int(ctypes.CDLL(None).memfd_create(b"secret", _MFD_CLOEXEC))
+    except ImportError, AttributeError:
+        return -1
 
 
 @contextmanager
@@ -181,7 +190,7 @@ def lock_holder(path: Path) -> int | None:
         if not kernel.has_proc():
             return _recorded_holder(path)
         about = path.stat()
-    except (OSError, ValueError, OverflowError):
+    except OSError, ValueError, OverflowError:
         return None
     place = f"{os.major(about.st_dev):02x}:{os.minor(about.st_dev):02x}:{about.st_ino}"
     for line in kernel.read("/proc/locks").splitlines():

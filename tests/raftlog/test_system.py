@@ -164,12 +164,27 @@ def test_a_secret_is_in_no_directory(way, size):
     assert system.open_descriptors() <= before
 
 
+def test_a_secret_can_be_read_twice_on_linux(monkeypatch):
+    """OpenSSL reads a certificate, and then its key."""
+    monkeypatch.delattr(os, "memfd_create", raising=False)
+    with system.secret_file(b"key") as path:
+        assert [Path(path).read_bytes(), Path(path).read_bytes()] == [b"key", b"key"]
+
+
+def test_unsent_bytes_are_limited_by_any_build_of_python(monkeypatch):
+    monkeypatch.delattr(socket, "TCP_NOTSENT_LOWAT", raising=False)
+    with socket.socket() as sock:
+        system.limit_unsent(sock, 4711)
+        assert sock.getsockopt(socket.IPPROTO_TCP, 25) == 4711
+
+
 def test_a_function_that_the_kernel_refuses_is_as_none(monkeypatch):
     def refuse(*_):
         raise OSError(errno.ENOSYS, "injected")
 
-    for name in ("eventfd", "memfd_create", "pidfd_open"):
+    for name in ("eventfd", "pidfd_open"):
         monkeypatch.setattr(os, name, refuse, raising=False)
+    monkeypatch.setattr(system.files, "_memory_file", lambda: -1)
     monkeypatch.setattr(os.path, "exists", lambda path: False)
     system.WakeupDescriptor().close()
     assert system.exit_descriptor(os.getpid()) is None

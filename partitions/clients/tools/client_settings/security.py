@@ -162,7 +162,9 @@ def _context(given: Mapping[str, str]) -> ssl.SSLContext:
     if own := given.get("ssl.certificate.pem"):
         # With a function, OpenSSL does not ask for the password on the terminal.
         load = partial(context.load_cert_chain, password=lambda: given.get("ssl.key.password", ""))
-        _load("ssl.certificate.location", given.get("ssl.key.pem", "") + own, load)
+        both = given.get("ssl.key.pem", "") + own
+        with secret_file(both.encode("ascii", "replace")) as key:  # Each may be read only once.
+            _load("ssl.certificate.location", both, partial(load, keyfile=key))
     if location := given.get(name := "ssl.engine.location"):
         engine_id = given.get("ssl.engine.id", "dynamic")
         _apply(name, partial(openssl.use_engine, context, engine_id), location)
