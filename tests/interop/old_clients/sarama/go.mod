@@ -1,7 +1,7 @@
 // The version of Sarama that `make interop` runs as an old client.
 module quorate/interop/sarama
 
-go 1.21
+go 1.27
 
 require (
 	github.com/Shopify/sarama v1.38.1

@@ -1,6 +1,6 @@
 // The version of franz-go's registry client that `make interop` runs.
 module quorate/interop/registry
 
-go 1.26.0
+go 1.27
 
 require github.com/twmb/franz-go/pkg/sr v1.9.0
