@@ -2,8 +2,8 @@
 
 kio is needed here and in tests only; a broker never imports it. kio has one class per struct and
 version; differences between versions become version ranges, so that the files have every struct
-once. Versions newer than kio's are in `NEWER` and `NEW_APIS`, older ones in `OLDER`. A test
-checks that the files are up to date. Their types are written afterwards, by `wire_stubs`.
+once. Versions older than kio's are in `OLDER`. A test checks that the files are up to date. Their
+types are written afterwards, by `wire_stubs`.
 """
 
 from __future__ import annotations
@@ -32,113 +32,6 @@ _NEVER_NULL = ("int64", "uuid")
 
 Row = dict[str, Any]
 Structs = dict[str, dict[str, Row]]
-
-
-def _field(name: str, kind: str, version: int = 0, **more: Any) -> Row:
-    """A field that only `version` has."""
-    return {"name": name, "type": kind, "versions": [version, version], **more}
-
-
-def _optional(name: str, kind: str, version: int = 0) -> Row:
-    return _field(name, kind, version, nullable=[version, version], default=None)
-
-
-def _topology_description(version: int) -> dict[str, tuple[Row, ...]]:
-    """The structs of KIP-1331."""
-    node = "TopologyDescriptionNode"
-    return {
-        "TopologyDescription": (
-            _field("subtopologies", "[]TopologyDescriptionSubtopology", version),
-            _field("global_stores", "[]TopologyDescriptionGlobalStore", version),
-        ),
-        "TopologyDescriptionSubtopology": (
-            _field("subtopology_id", "string", version),
-            _field("nodes", f"[]{node}", version),
-        ),
-        node: (
-            _field("name", "string", version),
-            _field("node_type", "int8", version),
-            _field("source_topics", "[]string", version),
-            _optional("sink_topic", "string", version),
-            _field("stores", "[]string", version),
-            _field("successors", "[]string", version),
-        ),
-        "TopologyDescriptionGlobalStore": (
-            _field("source", node, version),
-            _field("processor", node, version),
-        ),
-    }
-
-
-NEWER: dict[str, dict[str, tuple[Row, ...]]] = {
-    "api_versions": {
-        "ApiVersionsRequest": (
-            _optional("cluster_id", "string", 5),
-            _field("node_id", "int32", 5, default=-1),
-        )
-    },
-    "delete_groups": {"DeletableGroupResult": (_optional("error_message", "string", 3),)},
-    "streams_group_describe": {
-        "DescribedGroup": (
-            _optional("topology_description", "TopologyDescription", 1),
-            _field("topology_description_status", "int8", 1),
-            _optional("assignor_name", "string", 1),
-        ),
-        "StreamsGroupDescribeRequest": (_field("include_topology_description", "bool", 1),),
-        **_topology_description(1),
-    },
-    "streams_group_heartbeat": {
-        "StreamsGroupHeartbeatResponse": (
-            _field(
-                "acceptable_recovery_lag_v1",
-                "int64",
-                1,
-                default=-1,
-                after="task_offset_interval",
-                replaces="acceptable_recovery_lag",
-            ),
-            _field("topology_description_required", "bool", 1, after="warmup_tasks"),
-        )
-    },
-    "txn_offset_commit": {
-        f"TxnOffsetCommit{side}Topic": (
-            _field("topic_id", "uuid", 6, after="name", replaces="name"),
-        )
-        for side in ("Request", "Response")
-    },
-}
-"""One version of Kafka 4.4 above kio's last, by API: its new structs, and the fields that it adds
-to the others. A field comes last, or `after` another; the one that it `replaces` ends before it."""
-
-_RESULT = (
-    _field("throttle_time", "int32"),
-    _field("error_code", "int16"),
-    _optional("error_message", "string"),
-)
-NEW_APIS: dict[int, tuple[str, dict[str, tuple[Row, ...]]]] = {
-    93: (
-        "streams_group_topology_description_update",
-        {
-            "StreamsGroupTopologyDescriptionUpdateRequest": (
-                _field("group_id", "string"),
-                _field("member_id", "string"),
-                _field("topology_epoch", "int32"),
-                _field("topology_description", "TopologyDescription"),
-            ),
-            **_topology_description(0),
-            "StreamsGroupTopologyDescriptionUpdateResponse": _RESULT,
-        },
-    ),
-    94: (
-        "unregister_controller",
-        {
-            "UnregisterControllerRequest": (_field("controller_id", "int32"),),
-            "UnregisterControllerResponse": _RESULT,
-        },
-    ),
-}
-"""The APIs of Kafka 4.4 that kio lacks, by key: the name, and the structs of version 0. The request
-comes first, and the response last."""
 
 
 class Older(NamedTuple):
@@ -192,7 +85,7 @@ def generate() -> dict[str, str]:
     schemas = [
         _api(key, name, sorted(schema_name_map[name])) for key, name in sorted(api_key_map.items())
     ]
-    for schema in (*schemas, *[_new_api(key, *api) for key, api in NEW_APIS.items()]):
+    for schema in schemas:
         key, name = schema["key"], schema["name"]
         files[name] = _render(schema)
         index.append([name, key, schema["first"], schema["last"], schema["flexible"]])
@@ -209,11 +102,6 @@ def _api(key: int, name: str, versions: list[int]) -> Row:
     for version in versions:
         for side, structs in sides.items():
             _merge(structs, entity(name, version, side), version)
-    last = versions[-1]
-    if name in NEWER:
-        last += 1
-        for structs in sides.values():
-            _extend(structs, NEWER[name], last)
     first = versions[0]
     if name in OLDER:
         first -= 1
@@ -231,43 +119,11 @@ def _api(key: int, name: str, versions: list[int]) -> Row:
         "key": key,
         "name": name,
         "first": first,
-        "last": last,
+        "last": versions[-1],
         "flexible": _flexible(entity(name, v, "request") for v in versions),
         "request": entity(name, versions[-1], "request").__name__,
         "response": entity(name, versions[-1], "response").__name__,
         "structs": structs,
-    }
-
-
-def _extend(structs: Structs, added: Mapping[str, tuple[Row, ...]], version: int) -> None:
-    """Copy the fields of the previous version to `version`, and append the new ones."""
-    for rows in structs.values():
-        for row in rows.values():
-            for span in (row["versions"], row.get("nullable", [])):
-                if span and span[1] == version - 1:
-                    span[1] = version
-    for struct, new in added.items():
-        is_used = any(_mentions(rows, [struct]) for rows in structs.values())
-        for row in map(dict, new if is_used or struct in structs else ()):
-            assert row["versions"][0] == version, f"kio has {row['name']} by now: remove it here"
-            rows = structs.setdefault(struct, {})
-            if "replaces" in row:
-                rows[row.pop("replaces")]["versions"][1] = version - 1
-            position = list(rows).index(row.pop("after")) + 1 if "after" in row else len(rows)
-            _merge_field(rows, row, position)
-
-
-def _new_api(key: int, name: str, structs: Mapping[str, tuple[Row, ...]]) -> Row:
-    request, *_, response = structs
-    return {
-        "key": key,
-        "name": name,
-        "first": 0,
-        "last": 0,
-        "flexible": 0,
-        "request": request,
-        "response": response,
-        "structs": {struct: {row["name"]: row for row in rows} for struct, rows in structs.items()},
     }
 
 

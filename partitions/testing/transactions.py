@@ -124,7 +124,7 @@ class TransactionalProducer(SimClient):
             producer_id=self.identity.producer_id,
             producer_epoch=self.identity.epoch,
             group_id=who.group,
-            generation_id=who.generation,
+            generation_id_or_member_epoch=who.generation,
             member_id=who.member,
             topics=topics,
         )

@@ -171,7 +171,7 @@ def _decoded(decode: _Codec, frame: Buffer, schema: int | str, version: int) -> 
         return decode(frame)
     except MalformedFrame as error:
         kind, reason = type(error), str(error)
-    except (struct.error, IndexError):
+    except struct.error, IndexError:
         reason = "the frame ends too early"
     except UnicodeDecodeError as error:
         reason = f"a string is not UTF-8: {error.reason} at byte {error.start} of it"

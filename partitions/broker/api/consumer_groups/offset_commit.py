@@ -159,7 +159,9 @@ def commit_in_transaction(
         )
     adds = context.api_version >= ADDS_OFFSETS_VERSION
     producer = Producer(request.producer_id, request.producer_epoch)
-    member = OffsetCommitter(request.member_id, request.group_instance_id, request.generation_id)
+    member = OffsetCommitter(
+        request.member_id, request.group_instance_id, request.generation_id_or_member_epoch
+    )
 
     def begin(settled: Done) -> None:
         """Write the offsets as part of the producer's transaction, and call `settled` with the

@@ -214,7 +214,7 @@ def _fill(
         created = services.streams_topics.create(context, seen, answer.missing)
     response.task_offset_interval = TASK_OFFSETS_MS if answer.epoch >= JOINS else 0
     if answer.epoch >= JOINS:
-        response.acceptable_recovery_lag_v1 = RECOVERY_LAG
+        response.acceptable_recovery_lag = RECOVERY_LAG
     response.status = [
         beats.Status(
             status_code=code.value,

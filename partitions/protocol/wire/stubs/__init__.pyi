@@ -1,4 +1,5 @@
 # Written by `python -m docs.generators.wire_stubs`; do not edit.
+from . import aborted_txn as aborted_txn
 from . import add_offsets_to_txn as add_offsets_to_txn
 from . import add_partitions_to_txn as add_partitions_to_txn
 from . import add_raft_voter as add_raft_voter

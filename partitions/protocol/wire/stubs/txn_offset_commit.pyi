@@ -7,14 +7,14 @@ class TxnOffsetCommitRequest(Request[TxnOffsetCommitResponse]):
     group_id: str = ...
     producer_id: int = ...
     producer_epoch: int = ...
-    generation_id: int = ...  # 3-6
+    generation_id_or_member_epoch: int = ...  # 3-6
     member_id: str = ...  # 3-6
     group_instance_id: str | None = ...  # 3-6
     topics: Sequence[TxnOffsetCommitRequestTopic] = ...
 
 class TxnOffsetCommitRequestTopic(Message):
-    name: str = ...  # 0-5
     topic_id: bytes = ...  # 6-6
+    name: str = ...  # 0-5
     partitions: Sequence[TxnOffsetCommitRequestPartition] = ...
 
 class TxnOffsetCommitRequestPartition(Message):
@@ -28,8 +28,8 @@ class TxnOffsetCommitResponse(Response):
     topics: Sequence[TxnOffsetCommitResponseTopic] = ...
 
 class TxnOffsetCommitResponseTopic(Message):
-    name: str = ...  # 0-5
     topic_id: bytes = ...  # 6-6
+    name: str = ...  # 0-5
     partitions: Sequence[TxnOffsetCommitResponsePartition] = ...
 
 class TxnOffsetCommitResponsePartition(Message):

@@ -319,13 +319,16 @@ def invalid_offsets(random: Random, client: Client) -> None:
         "an unknown partition": {"offset": {"partition_index": 7}},
         "long metadata": {"offset": {"committed_metadata": "x" * random.choice([4096, 4097])}},
         "a negative offset": {"offset": {"committed_offset": -1}},
-        "an unknown member": {"member_id": "nobody", "generation_id": random.choice([-1, 1])},
-        "a generation without a member": {"generation_id": 1},
+        "an unknown member": {
+            "member_id": "nobody",
+            "generation_id_or_member_epoch": random.choice([-1, 1]),
+        },
+        "a generation without a member": {"generation_id_or_member_epoch": 1},
         "an unknown instance": {"group_instance_id": "nobody"},
     }
     chosen = random.sample(list(habits), random.randint(1, 3))
     for when in chosen:
-        is_member = "generation_id" in habits[when]
+        is_member = "generation_id_or_member_epoch" in habits[when]
         situation = "a member of a group without committed offsets" if is_member else when
         each.write_offsets(when=situation, **habits[when])
     is_unsure = each.is_new and "long metadata" in chosen
@@ -367,7 +370,9 @@ def offsets_of_members(random: Random, client: Client) -> None:
     for _ in range(5):
         each.write_offsets(
             member_id=random.choice([member_id, member_id, member_id, "", "nobody"]),
-            generation_id=random.choice([generation, generation, generation + 1, 0, -1]),
+            generation_id_or_member_epoch=random.choice(
+                [generation, generation, generation + 1, 0, -1]
+            ),
             group_instance_id=random.choice([instance, instance, None, "nobody"]),
         )
     each.end()

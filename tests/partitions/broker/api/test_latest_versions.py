@@ -54,7 +54,8 @@ def test_partitions_can_be_verified_without_adding_them() -> None:
 )
 def test_version_6_of_txn_offset_commit_has_more_errors(group, epoch, code) -> None:
     def as_member(body) -> None:
-        body.group_id, body.member_id, body.generation_id = group, MEMBER, epoch
+        body.group_id, body.member_id = group, MEMBER
+        body.generation_id_or_member_epoch = epoch
 
     assert error_codes(answer(28, 6, as_member)) == [code]
     assert error_codes(answer(28, 5, as_member)) == [ErrorCode.ILLEGAL_GENERATION]

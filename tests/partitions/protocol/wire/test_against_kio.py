@@ -21,9 +21,7 @@ def test_data_files_equal_a_fresh_generation() -> None:
 
 def test_api_keys_are_those_of_the_schemas() -> None:
     named = {key.value: key.name.lower() for key in wire.ApiKey if not key.is_own}
-    assert named == dict(api_key_map) | {
-        key: name for key, (name, _) in wire_schemas.NEW_APIS.items()
-    }
+    assert named == dict(api_key_map)
 
 
 @pytest.mark.parametrize("key", sorted(api_key_map))
