@@ -1,7 +1,9 @@
 # quorate: `make quorum` starts a three-broker cluster, `make test` gives a first verdict, `make help` lists the rest.
-# Needed beforehand: make and Python 3.11+ with venv. Everything else goes into .venv.
+# Needed beforehand: make and Python 3.14+ with venv. Everything else goes into .venv.
 
-PYTHON ?= python3
+# The tested version, if it is installed: the extra `tables` has no build for a later one yet.
+TESTED := $(shell cat .python-version)
+PYTHON ?= $(if $(shell python$(TESTED) -V 2>/dev/null),python$(TESTED),python3)
 VENV   ?= .venv
 BIN    := $(VENV)/bin
 COMPILE = $(BIN)/python packaging/compiler/build.py --install-mypy
@@ -67,14 +69,14 @@ docs: $(VENV)/.installed-dev        ## build the manual as a site, with search a
 	@$(BIN)/python -m sphinx -W --fresh-env -c docs/site -d build/doctrees . build/site
 	@echo "open build/site/index.html"
 
-# The pins must suit the oldest Python that quorate allows: Debian's is 3.11.2, and some packages ask for
-# a later one. pip resolves only for the Python that runs it, so uv does it.
+# The pins must suit the oldest Python that quorate allows. pip resolves only for the Python that runs
+# it, so uv does it.
 # hatchling needs `editables` for an editable installation.
-constraints:                        ## renew constraints.txt with the newest versions that pyproject.toml and Python 3.11.0 allow; needs krb5-config
+constraints:                        ## renew constraints.txt with the newest versions that pyproject.toml and .python-version allow; needs krb5-config
 	$(PYTHON) -m venv --clear build/newest
 	build/newest/bin/python -m pip install --quiet --disable-pip-version-check uv
 	echo '# The versions that make installs. `make constraints` renews them.' > build/newest/pins
-	echo editables | QUORATE_COMPILED=0 build/newest/bin/uv pip compile --python build/newest/bin/python --python-version 3.11.0 \
+	echo editables | QUORATE_COMPILED=0 build/newest/bin/uv pip compile --python build/newest/bin/python --python-version $(TESTED).0 \
 		--all-extras --no-header --no-annotate --color never pyproject.toml - >> build/newest/pins
 	mv build/newest/pins constraints.txt
 	rm -rf build/newest
@@ -164,8 +166,8 @@ last-release: $(VENV)/.installed   ## install the last release into build/last-r
 
 # Stamps: a second run installs nothing unless pyproject.toml or the constraints changed.
 $(BIN)/python:
-	@command -v $(PYTHON) >/dev/null || { echo "quorate needs Python 3.11 or newer: there is no '$(PYTHON)' (make PYTHON=/path/to/python3.11)"; exit 1; }
-	@$(PYTHON) -c 'import sys; sys.version_info >= (3, 11) or sys.exit("quorate needs Python 3.11 or newer: $(PYTHON) is " + sys.version.split()[0] + " (make PYTHON=/path/to/python3.11)")'
+	@command -v $(PYTHON) >/dev/null || { echo "quorate needs Python 3.14 or newer: there is no '$(PYTHON)' (make PYTHON=/path/to/python3.14)"; exit 1; }
+	@$(PYTHON) -c 'import sys; sys.version_info >= (3, 14) or sys.exit("quorate needs Python 3.14 or newer: $(PYTHON) is " + sys.version.split()[0] + " (make PYTHON=/path/to/python3.14)")'
 	@$(PYTHON) -m venv $(VENV) || { echo "could not make $(VENV): is the venv module installed (Debian: python3-venv)?"; exit 1; }
 
 $(VENV)/.installed: pyproject.toml $(CONSTRAINTS) | $(BIN)/python

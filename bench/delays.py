@@ -82,7 +82,7 @@ class Scene:
 
     def _look_at_heap(self) -> None:
         now = map(_heap_mib, self._cluster.pids)
-        self._peak_mib = list(map(max, self._peak_mib, now))
+        self._peak_mib = list(map(max, self._peak_mib, now, strict=False))
 
     def say_heap(self, name: str) -> None:
         """The largest figures of any broker so far."""

@@ -87,7 +87,7 @@ def until(begin: float, condition: Callable[[], bool]) -> float:
         try:
             if condition():
                 return time.monotonic() - begin
-        except (OSError, ClientError):
+        except OSError, ClientError:
             pass  # it starts, or is too busy to answer in time
         time.sleep(POLL_S)
     return float("inf")

@@ -126,7 +126,7 @@ def _wait_until_ready(url: str, log: Path) -> None:
         try:
             with urlopen(url, timeout=START_S):
                 return
-        except (URLError, OSError):
+        except URLError, OSError:
             time.sleep(0.1)
     raise SystemExit(log.read_text())
 

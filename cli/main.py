@@ -283,7 +283,7 @@ def _run(arguments: Sequence[str] | None) -> int:
         return _show(error, given.get("output"))
     except ValueError as error:
         return _show(_of_input(error), given.get("output"))
-    except (click.Abort, KeyboardInterrupt):
+    except click.Abort, KeyboardInterrupt:
         return ExitCode.INTERRUPTED
     except BrokenPipeError:
         # The reader of the output has gone (`| head`), so an error message would be lost.

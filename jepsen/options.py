@@ -55,7 +55,7 @@ class Option(Generic[V]):
             value: V = read(text)
             if kind is float and not isfinite(float(value)):
                 raise ValueError(text)
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             raise ValueError(_KINDS[kind]) from None
         if self.choices and value not in self.choices:
             raise ValueError(f"one of {', '.join(map(str, self.choices))}")

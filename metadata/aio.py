@@ -39,7 +39,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 CANCEL_AGAIN_S: Final = 1.0
 """A task that has lost its lease is cancelled again at this interval, until it leaves its block.
-Its code may swallow a cancellation, as `asyncio.wait_for` can before Python 3.12."""
+Its code may swallow a cancellation."""
 SIGNAL_CHECK_S: Final = 0.1
 
 

@@ -388,7 +388,7 @@ def _seconds(options: dict[str, Any], name: str, default: float) -> float:
     """Parse an option of the URL as a number of seconds. Raises ToozError if it is invalid."""
     try:
         return checked_timeout(float(options.get(name, default)))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise tooz.ToozError(
             f"{name} must be a number of seconds above 0, at most {SECONDS_MAX:.0f}"
         ) from None

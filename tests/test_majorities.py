@@ -78,7 +78,7 @@ def image_with(up, nodes=NODES):
 def accepts(function, *arguments):
     try:
         function(*arguments)
-    except (MetadataError, member_checks.Unavailable, Violation):
+    except MetadataError, member_checks.Unavailable, Violation:
         return False
     return True
 

@@ -53,7 +53,7 @@ def is_module(name: str) -> bool:
 def exists(name: str) -> bool:
     try:
         return is_module(name) or pkgutil.resolve_name(name) is not None
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return False
 
 

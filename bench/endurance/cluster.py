@@ -41,7 +41,7 @@ class Cluster(Quorate):
 
     def start(self) -> None:
         source = Path(__file__).with_name("slow_disk.c")
-        flags = ["-O2", "-shared", "-fPIC", f"-DDELAY_US={SYNC_US}"]
+        flags = ["-std=gnu23", "-O2", "-shared", "-fPIC", f"-DDELAY_US={SYNC_US}"]
         try:
             subprocess.run(["cc", *flags, "-o", self._library, source], check=True)
         except (OSError, subprocess.CalledProcessError) as error:

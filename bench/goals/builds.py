@@ -103,7 +103,7 @@ def about_python() -> str:
         return f"{name}, built with optimizations."
     return (
         f"**Warning:** {name} was built without `--enable-optimizations`, which slows quorate and "
-        "not its peers. Choose another with `make clean bench PYTHON=/usr/bin/python3`."
+        "not its peers. Choose another with `make clean bench PYTHON=/path/to/python3`."
     )
 
 
@@ -112,5 +112,5 @@ def commit() -> str:
     command = ["git", "describe", "--always", "--dirty"]
     try:
         return subprocess.check_output(command, cwd=ROOT, text=True).strip()
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return "unknown"

@@ -176,7 +176,7 @@ class Run:
         except Unsuitable as error:
             self.results[name][side].missing = str(error)
             self._note(f"{side} is not measured: {error}")
-        except (Exception, SystemExit):
+        except Exception, SystemExit:
             self.results[name][side].failure = traceback.format_exc()
             self._note(f"{side} has failed:\n{traceback.format_exc()}")
 

@@ -56,7 +56,7 @@ class Brokers(Quorate):
             try:
                 if condition():
                     return
-            except (OSError, ClientError):  # a broker that starts
+            except OSError, ClientError:  # a broker that starts
                 pass
             for node, how in self.ended():
                 raise ChildProcessError(f"broker {node} {how}")

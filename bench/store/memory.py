@@ -59,8 +59,8 @@ class Turns(trio.abc.Instrument):
         self._began = self._now()
 
     def before_io_wait(self, timeout: float) -> None:
-        took = map(sub, self._now(), self._began)
-        self.longest_ns = list(map(max, self.longest_ns, took))
+        took = map(sub, self._now(), self._began, strict=False)
+        self.longest_ns = list(map(max, self.longest_ns, took, strict=False))
 
 
 class Measured:

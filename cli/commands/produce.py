@@ -478,10 +478,10 @@ def send_all(
         with clients.polled(client):
             send(client, topic, partition, common, lines, tally)
         left = flush(client, limit_s + 5, tally.logins)
-    except (KeyboardInterrupt, Terminated):
+    except KeyboardInterrupt, Terminated:
         _report(tally, client.flush(2), started, output)
         raise
-    except (Failed, InvalidFile):
+    except Failed, InvalidFile:
         _report(tally, flush(client, limit_s + 5, tally.logins), started, output)
         raise
     _report(tally, left, started, output)

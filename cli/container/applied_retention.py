@@ -31,7 +31,7 @@ def guarded(declared: Declarations, data: Path) -> Declarations:
     record, as in a new or an upgraded container, none is known to have changed."""
     try:
         applied = {tuple(row) for row in json.loads((data / FILE_NAME).read_bytes())}
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         applied = set(_rows(declared))
 
     def unchanged(topic: DeclaredTopic) -> frozenset[str]:

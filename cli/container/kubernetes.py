@@ -32,7 +32,7 @@ def node_label(node: str, label: str, account: Path, environment: Mapping[str, s
     try:
         labels = json.loads(response.body)["metadata"].get("labels", {})
         value = labels.get(label)
-    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+    except ValueError, LookupError, TypeError, AttributeError, RecursionError:
         labels = None
     if response.status != 200 or labels is None:
         raise Failed(f"the API server did not describe node {node}: {response.status_line}")

@@ -84,7 +84,7 @@ def of_config(config: Path) -> LocalBroker:
     broker = LocalBroker(config.stem, config=config)
     try:
         table = settings_files.parse_settings(read_settings(config), str(config)).values
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return broker
     data = table.get("log.dirs", table.get("log.dir"))
     return replace(

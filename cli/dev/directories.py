@@ -153,7 +153,7 @@ def _properties(broker: BrokerPlan) -> Properties | None:
         return None
     try:
         return read_properties(OsFileSystem(broker.data))
-    except (Misconfigured, OSError):
+    except Misconfigured, OSError:
         return None
 
 

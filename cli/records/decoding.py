@@ -48,7 +48,7 @@ class Decoding:
         """Decode each record's "key" or "value", as `of_record` does."""
         decode = partial(self._decoded, records.topic, records.partition, field)
         column = records.keys if field == "key" else records.values
-        return list(map(decode, records.offsets, column, records.headers))
+        return list(map(decode, records.offsets, column, records.headers, strict=False))
 
     def of_record(self, topic: str, partition: int, record: Record, field: str) -> Decoded:
         """Decode a record's "key" or "value" by its registered schema. Return it as JSON types with

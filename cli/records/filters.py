@@ -88,7 +88,7 @@ class _Side:
                 return False
             try:
                 document = self._members(data)
-            except (ValueError, RecursionError):
+            except ValueError, RecursionError:
                 document = _document(data)  # It is no object, or has what only Python allows: NaN.
         for condition in self._conditions:  # noqa: SIM110 - a generator costs more than the test
             if not condition.holds(document):

@@ -48,5 +48,5 @@ class MessageConverter:
         """Return a message's headers. Asking it twice after a failure would crash Python."""
         try:
             return tuple(_ask_headers(message) or ())
-        except (UnicodeDecodeError, SystemError):  # A name is not UTF-8.
+        except UnicodeDecodeError, SystemError:  # A name is not UTF-8.
             return self._stored.of(message)

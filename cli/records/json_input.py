@@ -79,7 +79,7 @@ def json_records(
         try:
             try:
                 found = _decode_line(line)
-            except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+            except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
                 if not line.decode(errors="replace").strip():
                     continue
                 found = _unusual(line, source, number)
@@ -201,7 +201,7 @@ def _content(text: bytes, errors: str) -> bytes | None:
             return text[1:-1]
         try:
             string: str = _decode(text)
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError, UnicodeDecodeError:
             string = _parsed(text, errors)
         return string.encode("utf-8", errors)
     if text in (b"", b"null"):

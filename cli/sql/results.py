@@ -175,12 +175,11 @@ def _spreadsheet_line(cells: Iterable[str | None], are_texts: list[bool]) -> str
             return cell or ""
         return _in_quotes(f"'{cell}" if _FORMULA.match(cell) else cell)
 
-    return ",".join(map(shown, cells, are_texts)) + "\n"
+    return ",".join(map(shown, cells, are_texts, strict=False)) + "\n"
 
 
 def _csv_line(cells: Iterable[str | None]) -> str:
-    """Format a CSV line in which an empty string is quoted and null is not. The `csv` module of
-    Python 3.11 cannot do that."""
+    """Format a CSV line in which an empty string is quoted and null is not."""
     return ",".join("" if cell is None else _quoted(cell) for cell in cells) + "\n"
 
 

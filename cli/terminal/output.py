@@ -175,7 +175,7 @@ def _aligned(rows: Iterable[Row], columns: Mapping[str, str]) -> Iterator[str]:
     for line in _cells(rows, columns):
         widths = [max(width, len(cell)) for width, cell in zip(widths, line, strict=True)]
     for line in chain([titles], _cells(rows, columns)):
-        yield "  ".join(map(str.ljust, line, widths)).rstrip()
+        yield "  ".join(map(str.ljust, line, widths, strict=False)).rstrip()
 
 
 def emit_record(output: str, record: Row) -> None:

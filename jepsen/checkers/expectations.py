@@ -68,7 +68,7 @@ class Expects:
             return [f]
         try:
             return [str(part[0]) for part in value]
-        except (TypeError, LookupError):  # a failure may have no value, a user's workload any
+        except TypeError, LookupError:  # a failure may have no value, a user's workload any
             return [f]
 
     def written(self, f: str, value: Any) -> list[Hashable]:
@@ -99,7 +99,7 @@ def _usual_keys(f: str, value: Any) -> list[Hashable]:
         return first_item(f, value)
     try:
         return (keys_of_parts(f, value) if f in ("send", "txn") else []) or [WHOLE]
-    except (TypeError, LookupError):
+    except TypeError, LookupError:
         return [WHOLE]
 
 

@@ -92,7 +92,7 @@ class EtcdKeys:
         """Return whether the node considers itself the leader; False if it does not respond."""
         try:
             status = self._status()
-        except (Failed, Unknown):
+        except Failed, Unknown:
             return False
         return bool(status["header"]["member_id"] == status.get("leader"))
 

@@ -44,7 +44,7 @@ def knows(host: str, port: int, others: int) -> bool:
     try:
         with _connect(host, port) as sentinel:
             (found,) = (each for each in sentinel.sentinel_masters().values())
-    except (redis.RedisError, ValueError):
+    except redis.RedisError, ValueError:
         return False
     return bool(found["num-slaves"] == found["num-other-sentinels"] == others)
 

@@ -14,7 +14,6 @@ import sys
 from ast import literal_eval
 from contextlib import suppress
 from pkgutil import resolve_name
-from threading import Lock
 from typing import Any, Final
 
 from jepsen.clients.client import Failed, Unknown
@@ -27,8 +26,6 @@ LIMIT_S: Final = 15
 CLOSED_S: Final = 5
 PAUSED_S: Final = 30
 _PAUSE: Final = f'kill -STOP "$1"; sleep {PAUSED_S}; kill -CONT "$1"'
-_PARSER: Final = Lock()
-"""Serializes parsing: in Python 3.11, `ast` may raise SystemError if two threads use it at once."""
 
 
 class SubprocessClient:
@@ -97,8 +94,7 @@ class SubprocessClient:
             line = self._process.stdout.readline()
         if not line:
             raise Unknown("the client's process has exited")
-        with _PARSER:
-            error, result = literal_eval(line)
+        error, result = literal_eval(line)
         if error:
             raise (Failed if error == Failed.__name__ else Unknown)(result)
         return result

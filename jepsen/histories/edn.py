@@ -192,7 +192,7 @@ def _operation(form: Any) -> Op:
     try:
         moved = {key for each in form["rebalance-log"] for key in each["keys"]}
         return op._replace(value=_with_rebalances(op.value, sorted(moved))) if moved else op
-    except (TypeError, LookupError):
+    except TypeError, LookupError:
         raise ValueError(f"not a log of rebalances: {form['rebalance-log']}") from None
 
 

@@ -107,7 +107,7 @@ class Recording:
                 operations = _operations(block)
                 if _MANY_LEVELS in block.translate(_AS_LIST, _NOT_OPENING):
                     operations = self._within_depth(list(operations))
-            except (msgspec.DecodeError, RecursionError, UnicodeDecodeError, InvalidFile):
+            except msgspec.DecodeError, RecursionError, UnicodeDecodeError, InvalidFile:
                 operations = self._line_by_line(block, number, begun=begun)
             yield from operations
             number += block.count(b"\n")

@@ -205,7 +205,7 @@ class MachineConnection:
                 answer = await asyncio.wait_for(waiting, limit_s)
             except TimeoutError:
                 self._lose(f"no answer for {limit_s:g} s")
-            except (OSError, asyncssh.Error):
+            except OSError, asyncssh.Error:
                 self._lose("the connection was closed")
             finally:
                 del self._waiting[number]

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from random import Random
-from typing import Final, TypeAlias
+from typing import Final
 
 from jepsen.clients.protocol import new_client
 from jepsen.simulated.client import PARTITIONS, TOPIC
@@ -19,11 +19,11 @@ from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from partitions.testing.copies import Violation
 
-Heartbeat: TypeAlias = """(
+type Heartbeat = (
     wire.consumer_group_heartbeat.ConsumerGroupHeartbeatResponse
     | wire.share_group_heartbeat.ShareGroupHeartbeatResponse
     | wire.streams_group_heartbeat.StreamsGroupHeartbeatResponse
-)"""
+)
 KINDS: Final = {"consumer": 1, "share": 1, "streams": 0}
 """The version of each kind of group's heartbeat request."""
 REJOINS: Final = 0.3

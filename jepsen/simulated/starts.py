@@ -57,7 +57,7 @@ class StartCrash(Mistake):
                 broker.start()
             except PowerCut:
                 count += 1
-            except (DiskFailed, OSError):
+            except DiskFailed, OSError:
                 pass  # Another fault has the disk. The last start of the run has to succeed.
             self._end()
         return count

@@ -221,7 +221,7 @@ def try_start(broker: SimBroker) -> None:
         return
     try:
         broker.start()
-    except (DiskFailed, OSError):
+    except DiskFailed, OSError:
         broker.kill()
 
 
@@ -229,7 +229,7 @@ async def stop_or_kill(broker: SimBroker) -> None:
     """Shut a broker down, or kill it if a disk fault prevents this."""
     try:
         await broker.stop()
-    except (DiskFailed, OSError):
+    except DiskFailed, OSError:
         broker.kill()
 
 

@@ -39,6 +39,7 @@ class Clocks:
             return "no C compiler, cc, is installed (Debian: gcc)"
         command = [
             compiler,
+            "-std=gnu23",
             "-shared",
             "-fPIC",
             "-O2",

@@ -70,7 +70,7 @@ class Etcd(Processes):
     def _serves(self, node: int) -> bool:
         try:
             return self._keys(node).put({"ready": ""})
-        except (Failed, Unknown):
+        except Failed, Unknown:
             return False
 
     def client(self, kind: str, node: int) -> Client:

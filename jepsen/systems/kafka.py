@@ -86,7 +86,7 @@ class KafkaSystem(BrokerSystem):
         with closing(self.client("txn", node)) as client:
             try:
                 client.invoke("txn", [])
-            except (Failed, Unknown):
+            except Failed, Unknown:
                 return False
         return True
 

@@ -130,7 +130,7 @@ class Postgres(Processes):
         with closing(self.client("schema", node)) as client:
             try:
                 client.invoke("create", None)
-            except (Failed, Unknown):
+            except Failed, Unknown:
                 return False
         return True
 

@@ -321,7 +321,7 @@ class Processes:
         while True:
             try:
                 return change()
-            except (Failed, Unknown):
+            except Failed, Unknown:
                 if time.monotonic() > deadline:
                     raise
                 time.sleep(POLL_S)

@@ -49,7 +49,7 @@ class SchemaRegistry(Quorate):
     def _serves(self, node: int) -> bool:
         try:
             self.client("schemas", node).invoke("register", ["first", 0])
-        except (Failed, Unknown):
+        except Failed, Unknown:
             return False
         return True
 

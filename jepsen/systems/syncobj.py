@@ -37,7 +37,7 @@ class SyncObjSystem(Processes):
         client = self.client("register", node)
         try:
             client.invoke("write", ["ready", 0])
-        except (Failed, Unknown):
+        except Failed, Unknown:
             return False
         finally:
             client.close()

@@ -243,5 +243,5 @@ class Lessor:
 
         try:
             self._replica.read(told)
-        except (NotLeader, GroupOffline):
+        except NotLeader, GroupOffline:
             told(Outcome.UNKNOWN)

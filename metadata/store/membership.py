@@ -105,7 +105,7 @@ class StoreMembership:
         node, listed = self._replica.group.node, self._machine.members.listed
         settled = not node.configuration.outgoing and node.configuration_index <= node.commit
         seen = (listed, node.configuration, settled)
-        if all(map(is_, seen, self._seen)):
+        if all(map(is_, seen, self._seen, strict=False)):
             return
         self._seen = seen
         if settled:

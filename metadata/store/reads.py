@@ -167,7 +167,7 @@ class Reads:
 
         try:
             self._replica.read(ended)
-        except (NotLeader, GroupOffline):
+        except NotLeader, GroupOffline:
             ended(Outcome.UNKNOWN)
 
     def _serve(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:

@@ -42,7 +42,7 @@ IDLE_US: Final = 30_000_000
 """A snapshot is dropped when its next part is not requested within this time."""
 
 
-async def sealed(parts: AsyncIterable[bytes]) -> AsyncGenerator[bytes, None]:
+async def sealed(parts: AsyncIterable[bytes]) -> AsyncGenerator[bytes]:
     """Yield the content of a snapshot file: MAGIC, the parts, and the checksum."""
     crc = crc32c(MAGIC)
     yield MAGIC

@@ -155,7 +155,7 @@ class Upgrades:
         if level > self._machine.level and proposal != self._proposed:
             try:
                 self._replica.propose(encode_entry([], level), lambda outcome, result: None)
-            except (NotLeader, Overloaded, GroupOffline):
+            except NotLeader, Overloaded, GroupOffline:
                 return  # the next round tries again
             self._proposed = proposal
 

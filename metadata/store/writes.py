@@ -120,7 +120,7 @@ class _Proposals:
                 self._skip_if_restored()
             for batch in _batches(writes):
                 self._propose_entry(writes[batch], senders)
-        except (NotLeader, Overloaded, GroupOffline):
+        except NotLeader, Overloaded, GroupOffline:
             return False
         return True
 
@@ -153,7 +153,7 @@ class _Proposals:
             return
         try:
             self._replica.propose(encode_skip(revision, self._machine.level), ended)
-        except (NotLeader, Overloaded, GroupOffline):
+        except NotLeader, Overloaded, GroupOffline:
             on_reply(refusal)
 
     def _propose_entry(self, writes: list[bytes], senders: list[OnTaken]) -> None:

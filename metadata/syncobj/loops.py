@@ -92,7 +92,7 @@ class _Job(Generic[T]):
         self.error: Exception | None = None
         self.answered: SimpleQueue[None] = SimpleQueue()
 
-    def _run(self, work: Callable[[], T] | None) -> Generator[None, None, None]:
+    def _run(self, work: Callable[[], T] | None) -> Generator[None]:
         try:
             if work is not None:
                 self.results.append(work())

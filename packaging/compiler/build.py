@@ -40,7 +40,7 @@ TOOLS: Final = ROOT / "partitions" / "clients" / "tools"
 C_FILES: Final = ("loader.c", "lookups.c", "lookups.h", "quick.h")
 RECIPE: Final = ("build.py", "modules.txt", "translate.py", *C_FILES)
 FLAGS: Final = (
-    *("-fPIC", "-fwrapv", "-fvisibility=hidden", "-DNDEBUG"),
+    *("-std=gnu23", "-fPIC", "-fwrapv", "-fvisibility=hidden", "-DNDEBUG"),
     "-Werror=implicit-function-declaration",
 )
 GENERATED_FLAGS: Final = ("-Og", "-include", "quick.h")

@@ -5,11 +5,11 @@
 static PyObject *initialize(PyObject *self, PyObject *capsule)
 {
     void *function = PyCapsule_GetPointer(capsule, PyCapsule_GetName(capsule));
-    return function == NULL ? NULL : ((PyObject *(*)(void))function)();
+    return function == nullptr ? nullptr : ((PyObject *(*)(void))function)();
 }
 
-static PyMethodDef methods[] = {{"initialize", initialize, METH_O, NULL}, {NULL, NULL, 0, NULL}};
-static PyModuleDef loader = {PyModuleDef_HEAD_INIT, "_quorate_hot_loader", NULL, -1, methods};
+static PyMethodDef methods[] = {{"initialize", initialize, METH_O, nullptr}, {}};
+static PyModuleDef loader = {PyModuleDef_HEAD_INIT, "_quorate_hot_loader", nullptr, -1, methods};
 
 PyMODINIT_FUNC PyInit__quorate_hot_loader(void)
 {

@@ -1,19 +1,11 @@
 /* The functions of `lookups.h`, which `definitions.h` includes where this Python can use them. */
 
 #ifdef SEEN
-#include <structmember.h>
-
-#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
-#if PY_VERSION_HEX < 0x030E0000
-#define VERSION_OF_DICT(dict) (((PyDictObject *)(dict))->ma_version_tag)
-#else
-#define VERSION_OF_DICT(dict) 0
-#endif
 
 /* A place that meets ever new classes stops learning. */
 #define SEARCHES_MAX 100
 
-enum { SEEN_NOTHING, SEEN_SLOT, SEEN_GETTER, SEEN_METHOD, SEEN_IN_CLASS, SEEN_IN_DICT };
+enum { SEEN_NOTHING, SEEN_SLOT, SEEN_GETTER, SEEN_METHOD, SEEN_IN_CLASS };
 
 static inline void remember(Seen *seen, int kind, uint64_t version, void *found)
 {
@@ -29,12 +21,8 @@ static inline void learn_attribute(Seen *seen, PyObject *object, PyObject *name,
 {
     PyTypeObject *type = Py_TYPE(object);
     PyObject *descriptor = _PyType_Lookup(type, name);
-    if (descriptor == NULL) {
-        if (PyModule_CheckExact(object)) {
-            PyObject *dict = PyModule_GetDict(object);
-            if (PyDict_GetItem(dict, name) == value)
-                remember(seen, SEEN_IN_DICT, VERSION_OF_DICT(dict), value);
-        } else if (PyType_Check(object) && Py_TYPE(value)->tp_descr_get == NULL) {
+    if (descriptor == nullptr) {
+        if (PyType_Check(object) && Py_TYPE(value)->tp_descr_get == nullptr) {
             if (_PyType_Lookup((PyTypeObject *)object, name) == value)
                 remember(seen, SEEN_IN_CLASS, ((PyTypeObject *)object)->tp_version_tag, value);
         }
@@ -44,7 +32,7 @@ static inline void learn_attribute(Seen *seen, PyObject *object, PyObject *name,
             remember(seen, SEEN_GETTER, type->tp_version_tag, getter);
         } else if (Py_IS_TYPE(descriptor, &PyMemberDescr_Type)) {
             PyMemberDef *slot = ((PyMemberDescrObject *)descriptor)->d_member;
-            if (slot->type == T_OBJECT_EX)
+            if (slot->type == Py_T_OBJECT_EX)
                 remember(seen, SEEN_SLOT, type->tp_version_tag, (void *)slot->offset);
         }
     }
@@ -56,7 +44,7 @@ PyObject *seen_attribute(Seen *seen, PyObject *object, PyObject *name)
     switch (seen->kind) {
     case SEEN_SLOT:
         if (Py_TYPE(object)->tp_version_tag == seen->version
-            && (value = *(PyObject **)((char *)object + (Py_ssize_t)seen->found)) != NULL)
+            && (value = *(PyObject **)((char *)object + (Py_ssize_t)seen->found)) != nullptr)
             return Py_NewRef(value);
         break;
     case SEEN_GETTER:
@@ -67,14 +55,9 @@ PyObject *seen_attribute(Seen *seen, PyObject *object, PyObject *name)
         if (PyType_Check(object) && ((PyTypeObject *)object)->tp_version_tag == seen->version)
             return Py_NewRef((PyObject *)seen->found);
         break;
-    case SEEN_IN_DICT:
-        if (PyModule_CheckExact(object)
-            && VERSION_OF_DICT(PyModule_GetDict(object)) == seen->version)
-            return Py_NewRef((PyObject *)seen->found);
-        break;
     }
     value = PyObject_GetAttr(object, name);
-    if (value != NULL && seen->searches < SEARCHES_MAX) {
+    if (value != nullptr && seen->searches < SEARCHES_MAX) {
         seen->searches++;
         learn_attribute(seen, object, name, value);
     }
@@ -95,23 +78,11 @@ PyObject *seen_method(Seen *seen, PyObject *name, PyObject *const *args, size_t 
     if (seen->searches < SEARCHES_MAX) {
         seen->searches++;
         PyObject *method = _PyType_Lookup(type, name);
-        if (method != NULL && Py_IS_TYPE(method, &PyMethodDescr_Type)
+        if (method != nullptr && Py_IS_TYPE(method, &PyMethodDescr_Type)
             && type->tp_getattro == PyObject_GenericGetAttr && type->tp_dictoffset == 0
             && !PyType_HasFeature(type, Py_TPFLAGS_MANAGED_DICT))
             remember(seen, SEEN_METHOD, type->tp_version_tag, method);
     }
     return PyObject_VectorcallMethod(name, args, count, keys);
-}
-
-PyObject *seen_global(Seen *seen, PyObject *globals, PyObject *name)
-{
-    if (seen->kind == SEEN_IN_DICT && VERSION_OF_DICT(globals) == seen->version)
-        return Py_NewRef((PyObject *)seen->found);
-    PyObject *value = PyDict_GetItemWithError(globals, name);
-    if (value != NULL)
-        remember(seen, SEEN_IN_DICT, VERSION_OF_DICT(globals), value);
-    else if (!PyErr_Occurred())
-        PyErr_SetObject(PyExc_KeyError, name);
-    return Py_XNewRef(value);
 }
 #endif

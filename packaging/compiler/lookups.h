@@ -1,8 +1,8 @@
 /* Lets each look-up of a name remember its result, as the interpreter's instructions do.
 
-mypyc searches dictionaries whenever it uses a global, or an object whose class it has not compiled.
-`translate.py` gives each such place a `Seen`. That holds only while the version of the class or of
-the dictionary is the same, so the result is always that of the search. */
+mypyc searches dictionaries whenever it uses an object whose class it has not compiled.
+`translate.py` gives each such place a `Seen`. That holds only while the version of the class is
+the same, so the result is always that of the search. */
 
 #include <Python.h>
 
@@ -16,4 +16,3 @@ typedef struct {
 
 PyObject *seen_attribute(Seen *seen, PyObject *object, PyObject *name);
 PyObject *seen_method(Seen *seen, PyObject *name, PyObject *const *args, size_t count, PyObject *keys);
-PyObject *seen_global(Seen *seen, PyObject *globals, PyObject *name);

@@ -16,9 +16,3 @@ of calls that it has to inline or to fold away. */
 #undef PyType_HasFeature
 #define Py_TYPE(object) (((PyObject *)(object))->ob_type)
 #define PyType_HasFeature(type, feature) (((type)->tp_flags & (feature)) != 0)
-
-/* From Python 3.12 on, the count of an immortal object must not change. */
-#if PY_VERSION_HEX < 0x030C0000 && !defined(Py_REF_DEBUG)
-#undef Py_INCREF
-#define Py_INCREF(object) ((void)((PyObject *)(object))->ob_refcnt++)
-#endif

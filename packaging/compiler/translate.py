@@ -52,7 +52,6 @@ _HAS_LOOKUPS: Final = sys.version_info < (3, 15)
 """`lookups.h` uses CPython's private API, so a later Python gets mypyc's C as it is."""
 _NAME: Final = r"(?P<name>\b\w+) = CPyStatics\[\d+\];.*\n *\w+ = "
 _LOOKUPS: Final = {
-    "seen_global": rf"(globals;\n *{_NAME})CPyDict_GetItem\((?=\w+, (?P=name)\))",
     "seen_attribute": rf"({_NAME})CPyObject_GetAttr\((?=\w+, (?P=name)\))",
     "seen_method": r"(= )PyObject_VectorcallMethod\(",
 }

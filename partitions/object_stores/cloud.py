@@ -412,7 +412,7 @@ def _connect(
             return GCSStore(url.bucket, config=gcs, client_options=client, retry_config=retry)
         azure = _azure(given, endpoint)
         return AzureStore(url.bucket, config=azure, client_options=client, retry_config=retry)
-    except (BaseError, OSError, ValueError):
+    except BaseError, OSError, ValueError:
         # The library's text may quote a key.
         raise ObjectStoreDenied(_UNUSABLE[url.scheme].format(names=names)) from None
 

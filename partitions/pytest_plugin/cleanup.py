@@ -27,7 +27,7 @@ class SessionCleanup:
                 self._keep_new_topics()
 
     @pytest.hookimpl(hookwrapper=True)
-    def pytest_fixture_setup(self, fixturedef: Any, request: Any) -> Generator[None, Any, None]:
+    def pytest_fixture_setup(self, fixturedef: Any, request: Any) -> Generator[None, Any]:
         if fixturedef.scope != "function":
             self._keep_new_topics()
         else:

@@ -246,7 +246,7 @@ class SessionClusters:
                 stopping.push(self._clusters.popitem()[1][1])
 
     @pytest.hookimpl(hookwrapper=True)
-    def pytest_fixture_setup(self, fixturedef: Any, request: Any) -> Generator[None, Any, None]:
+    def pytest_fixture_setup(self, fixturedef: Any, request: Any) -> Generator[None, Any]:
         """Let the next test start `kafka_broker` again if this one has run out of time meanwhile.
         pytest would keep the failure for the whole session."""
         outcome = yield

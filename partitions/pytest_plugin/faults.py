@@ -54,14 +54,14 @@ class FaultHooks:
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_makereport(
         self, item: pytest.Item, call: pytest.CallInfo[None]
-    ) -> Generator[None, Any, None]:
+    ) -> Generator[None, Any]:
         """Heal the cluster before the test's teardown. If the test failed, add the injected faults
         to its report, and the command that repeats them."""
         story: list[str] = []
         if call.when == "call" and item in self.brokers and not self._outcome.is_in_test:
             try:
                 self._finish(item, story, has_passed=not (call.excinfo or self._outcome.has_failed))
-            except (Exception, pytest.fail.Exception):
+            except Exception, pytest.fail.Exception:
                 call.excinfo = call.excinfo or pytest.ExceptionInfo.from_current()
         report = (yield).get_result()
         if self._outcome.is_in_test and report.failed and item in self.brokers:

@@ -103,7 +103,7 @@ class FixedPort:
             clusters.session_broker()
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
-    def pytest_load_initial_conftests(self) -> Generator[None, Any, None]:
+    def pytest_load_initial_conftests(self) -> Generator[None, Any]:
         """Start the broker. A wrapper runs before pytest-django's hook, which imports the apps."""
         options = vars(self._config.known_args_namespace)
         if not options.get("help") and not options.get("version"):

@@ -82,7 +82,7 @@ def kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
     finally:
         try:
             clean_up()
-        except (Exception, pytest.fail.Exception):  # The test's time may have run out just now.
+        except Exception, pytest.fail.Exception:  # The test's time may have run out just now.
             clean_up()
             raise
 

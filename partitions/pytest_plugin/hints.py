@@ -41,7 +41,7 @@ class SummaryHints:
         """Those tests, until they pass: one that hangs may never get a report."""
 
     @pytest.hookimpl(hookwrapper=True)
-    def pytest_runtest_makereport(self) -> Generator[None, Any, None]:
+    def pytest_runtest_makereport(self) -> Generator[None, Any]:
         report = (yield).get_result()
         if self.still_read:  # The report carries it from a worker of xdist to the summary.
             report.kafka_still_read, self.still_read = sorted(self.still_read), set()

@@ -19,12 +19,12 @@ class CurrentOutcome:
         self.has_failed = False
 
     @pytest.hookimpl(hookwrapper=True)
-    def pytest_runtest_call(self) -> Generator[None, Any, None]:
+    def pytest_runtest_call(self) -> Generator[None, Any]:
         self.is_in_test = True
         yield
         self.is_in_test = False
 
     @pytest.hookimpl(hookwrapper=True)
-    def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
+    def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> Generator[None, Any]:
         report = (yield).get_result()
         self.has_failed |= report.failed if self.is_in_test else call.excinfo is not None

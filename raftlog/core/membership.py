@@ -113,7 +113,7 @@ def decode_configuration(payload: bytes) -> Configuration:
         for _ in range(3):
             members, at = _decode_members(payload, at)
             lists.append(members)
-    except (struct.error, IndexError):
+    except struct.error, IndexError:
         raise ValueError("the encoded Raft configuration ends too early") from None
     if at != len(payload):
         raise ValueError(f"{len(payload) - at} bytes follow a configuration")

@@ -42,6 +42,6 @@ def is_held(directory: Path, ticket: int) -> bool:
     with suppress(OSError), (directory / FILE_NAME).open("rb") as file:
         try:
             fcntl.lockf(file, fcntl.LOCK_SH | fcntl.LOCK_NB, 1, ticket)
-        except (BlockingIOError, PermissionError):
+        except BlockingIOError, PermissionError:
             return True
     return False

@@ -88,8 +88,8 @@ class References:
             self._wal.stage_references(group.id, entries, end.file, self._positions(entries, end))
 
     def _is_referable(self, log: GroupLog) -> TypeGuard[ReferableLog]:
-        """Return whether `log` is a ReferableLog. The result is cached by class, because on Python
-        3.11 the check takes as long as an append."""
+        """Return whether `log` is a ReferableLog. The result is cached by class, because the check
+        of a protocol is slow."""
         if type(log) not in self._referable:
             self._referable[type(log)] = isinstance(log, ReferableLog)
         return self._referable[type(log)]

@@ -198,7 +198,7 @@ class Poller:
                         self._fail_all(interruption)
                         interruption = None
                     await self._read_forever(descriptor)
-                except (Cancelled, GeneratorExit):
+                except Cancelled, GeneratorExit:
                     raise
                 except BaseException as error:
                     if not self._readers:

@@ -78,7 +78,7 @@ def current(folder: str = FOLDER, root: str = ROOT) -> Index | None:
         index = Index(key, recipe, modules.split(), sources.split(), content)
         is_intact = digest(folder, [index.library]) == content
         return index if is_intact and digest(root, index.sources) == key else None
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

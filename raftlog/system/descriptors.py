@@ -22,7 +22,7 @@ def raise_descriptor_limit(most: int) -> None:
     while soft != resource.RLIM_INFINITY and soft < wanted:
         try:
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             wanted = wanted * 3 // 4
         else:
             return
@@ -39,7 +39,7 @@ class WakeupDescriptor:
     def __init__(self) -> None:
         try:
             self.descriptor = self._writing = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
-        except (AttributeError, OSError):
+        except AttributeError, OSError:
             self.descriptor, self._writing = os.pipe()
             os.set_blocking(self.descriptor, False)
             os.set_blocking(self._writing, False)

@@ -34,7 +34,7 @@ def write_direct(descriptor: int, path: str, buffers: Sequence[Buffer], offset: 
     """
     try:
         direct = os.open(path, os.O_WRONLY | os.O_CLOEXEC | os.O_NONBLOCK | getattr(os, "O_DIRECT"))  # noqa: B009
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         return False
     try:
         if not os.path.sameopenfile(descriptor, direct):

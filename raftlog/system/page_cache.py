@@ -111,7 +111,7 @@ def _allocator() -> Callable[[int], bytes]:
 
         signature = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_char_p, ctypes.c_ssize_t)
         return partial(signature(("PyBytes_FromStringAndSize", ctypes.pythonapi)), None)
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return bytes
 
 
@@ -134,7 +134,7 @@ def _mincore() -> Callable[[int, int, int], bytes | None] | None:
 
         libc = ctypes.PyDLL(None)  # these calls are too short to release the GIL
         map_, mincore, unmap = libc.mmap, libc.mincore, libc.munmap
-    except (ImportError, OSError, AttributeError):
+    except ImportError, OSError, AttributeError:
         return None
     pointer, size, number = ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int
     if ctypes.sizeof(pointer) != 8:  # the width of off_t is unknown

@@ -44,7 +44,7 @@ def exit_descriptor(pid: int) -> int | None:
     """Open a pidfd, which becomes readable when the child exits. If it is None, poll the child."""
     try:
         return os.pidfd_open(pid)
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         return None
 
 

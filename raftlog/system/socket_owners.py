@@ -42,7 +42,7 @@ def is_listening(address: Address) -> bool:
     """Return whether a process listens on a loopback address. Outside Linux this connects to it."""
     try:
         return _socket_inode(address, ("0.0.0.0", 0)) is not None
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         try:
             socket.create_connection(address, 1).close()
         except OSError:
@@ -58,7 +58,7 @@ def owner_of(end: Address, other: Address, leaders: Collection[int]) -> int | No
     """
     try:
         inode = _socket_inode(end, other)
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         return _owner_by_lsof(end, other, leaders)
     if not kernel.has_proc():
         return _owner_by_lsof(end, other, leaders)

@@ -134,6 +134,6 @@ def test_a_failure_to_store_an_acknowledgement_fails_no_renewal(monkeypatch):
     jobs, error = Jobs(1, monkeypatch), ClientError.of(ErrorCode.REQUEST_TIMED_OUT)
     jobs.start(job_s=35)
     monkeypatch.setattr(ClientShareSession, "_acknowledge", fails_to_store)
-    due = list(map(DueAcknowledgement, jobs.acquired, [ACCEPT, RENEW, ACCEPT]))
+    due = list(map(DueAcknowledgement, jobs.acquired, [ACCEPT, RENEW, ACCEPT], strict=False))
     assert jobs.cluster.run(jobs.member.acknowledge_due(due)) == {0: error, 2: error}
     assert jobs.cluster.run(jobs.member.acknowledge_due(due[:2])) == {1: None}

@@ -110,9 +110,9 @@ class Podman:
         return OWN_BASE
 
     def make_base(self) -> None:
-        """From Debian's packages, with the mirrors and the authorities that this machine uses."""
+        """From Debian's packages and this Python, with this machine's mirrors and authorities."""
         assert shutil.which("mmdebstrap"), f"{USUAL_BASE} cannot be pulled: install mmdebstrap"
-        suite = USUAL_BASE.rpartition(":")[2].removesuffix("-slim")
+        suite = USUAL_BASE.rpartition("-")[2]
         sources = ["apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian"]
         mirrors = self.run(*sources).split()[:1]
         options = self.run("apt-config", "dump", "--no-empty", "Acquire").splitlines()
@@ -120,6 +120,7 @@ class Podman:
             archive, pip = Path(name, "root.tar"), Path(name, "pip.conf")
             pip.write_text(_pip_settings())
             hooks = [f"upload {shlex.quote(str(pip))} /etc/pip.conf"]
+            hooks += [f"sync-in {shlex.quote(os.path.realpath(sys.base_prefix))} /usr/local"]
             if CERTIFICATES.is_dir():
                 hooks += [f"sync-in {CERTIFICATES} {CERTIFICATES}"]
                 hooks += ['chroot "$1" update-ca-certificates']

@@ -22,7 +22,6 @@ from pathlib import Path
 
 from hatchling.builders.sdist import SdistBuilder
 
-from tests.archives import extract
 from tests.installation.test_wheel import PATIENCE_S, build, run
 from tests.live.cluster import ROOT
 
@@ -91,7 +90,7 @@ def pinned_tools():
 def git_url(folder):
     (sdist,) = SdistBuilder(str(ROOT)).build(directory=str(folder))
     with tarfile.open(sdist) as archive:
-        extract(archive, folder)
+        archive.extractall(folder)
     repository = Path(sdist.removesuffix(".tar.gz"))
     (repository / "PKG-INFO").unlink()
     for words in (["init"], ["add", "."], ["commit", "-m", "test"]):

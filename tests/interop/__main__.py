@@ -270,7 +270,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
         "etcd": table(stores, etcd_parts.run(for_etcd, stores)),
         apiserver.NAME: apiserver.run() if kube else (),
     }
-    rows = chain.from_iterable(map(contained, parts, parts.values()))
+    rows = chain.from_iterable(map(contained, parts, parts.values(), strict=False))
     if given.only:
         return show_selection(rows, given.verbose)
     passed, has_broken_off = [], False

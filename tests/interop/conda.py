@@ -17,7 +17,7 @@ INSTALL_S = 900
 
 
 def program(package: str, name: str = "") -> Path:
-    """The program `name` of a package such as `etcd` or `python=3.13`; by default it is called like
+    """The program `name` of a package such as `etcd` or `python=3.15`; by default it is called like
     the package. Raises MissingTool, with a sentence that says what to install."""
     name = name or package.partition("=")[0]
     prefix = ROOT / package.replace("=", "")

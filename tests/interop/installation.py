@@ -22,7 +22,6 @@ from hatchling.builders.sdist import SdistBuilder
 from hatchling.builders.wheel import WheelBuilder
 
 from jepsen.systems.kafka_jars import MissingTool
-from tests.archives import extract
 from tests.installation import project
 from tests.interop.results import ERRORS, PASSED, Result, failed
 from tests.live.cluster import ROOT
@@ -57,12 +56,12 @@ def identity() -> dict:
 
 def python() -> str:
     """One that the user may run. Raises MissingTool."""
-    suitable = "import ensurepip, sys; assert sys.version_info >= (3, 11)"
+    suitable = "import ensurepip, sys; assert sys.version_info >= (3, 14)"
     for each in (os.path.realpath(sys.executable), "/usr/bin/python3"):
         command = ["env", each, "-c", suitable]
         if not subprocess.run(command, capture_output=True, check=False, **identity()).returncode:
             return each
-    raise MissingTool("a user who is not root has no Python 3.11 with venv (Debian: python3-venv)")
+    raise MissingTool("a user who is not root has no Python 3.14 with venv")
 
 
 def install() -> None:
@@ -80,7 +79,7 @@ class User:
         (wheel,) = WheelBuilder(str(ROOT)).build(directory=str(home), versions=["standard"])
         (sdist,) = SdistBuilder(str(ROOT)).build(directory=str(home))
         with tarfile.open(sdist) as archive:
-            extract(archive, home)
+            archive.extractall(home)
         repository = Path(sdist.removesuffix(".tar.gz"))
         (repository / "PKG-INFO").unlink()
         self.sources = {"wheel": wheel, "sdist": sdist, "git URL": f"git+file://{repository}"}

@@ -11,7 +11,7 @@ from tests.interop.results import FAILED, PASSED, Result, result_of
 from tests.platforms import job
 
 ROOT = Path(__file__).resolve().parents[2]
-VERSIONS = {f"Python {version} of conda-forge": version for version in ("3.12", "3.13", "3.14")}
+VERSIONS = {f"Python {version} of conda-forge": version for version in ("3.14", "3.15")}
 """By the name of the row."""
 
 

@@ -24,7 +24,7 @@ def run() -> Iterator[tuple[str, list[Result]]]:
             kafka.start()
             for check in CHECKS:
                 check(Topic(kafka.bootstrap()))
-        except (Exception, pytest.fail.Exception):
+        except Exception, pytest.fail.Exception:
             result = Result(FAILED, traceback.format_exc())
         finally:
             kafka.stop()

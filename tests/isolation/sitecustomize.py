@@ -42,7 +42,7 @@ def packed(host: str) -> bytes:
     for family in (_socket.AF_INET, _socket.AF_INET6):
         try:
             return _socket.inet_pton(family, host.partition("%")[0])
-        except (OSError, ValueError):
+        except OSError, ValueError:
             continue
     return b""
 

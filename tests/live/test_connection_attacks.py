@@ -59,7 +59,7 @@ def serves(connection: Connection) -> bool:
     try:
         connection.send(ASKED)
         return len(connection.frame()) > 0
-    except (AssertionError, OSError):
+    except AssertionError, OSError:
         return False
 
 

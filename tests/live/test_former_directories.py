@@ -22,7 +22,6 @@ from metadata.cluster.feature_levels import LEVEL_MAX
 from metadata.syncobj import SyncObj, SyncObjConf
 from metadata.syncobj.batteries import ReplDict
 from raftlog import free_ports
-from tests.archives import extract
 from tests.live.clients import Record
 from tests.live.clients.confluent_client import ConfluentClient, read_to_end
 from tests.live.cluster import running
@@ -189,7 +188,7 @@ def test_replicated_objects_have_their_state(commit: str, tmp_path: Path) -> Non
 @pytest.fixture
 def former(tmp_path: Path) -> Path:
     with tarfile.open(Path(__file__).with_name("former_directories.tar.xz")) as archive:
-        extract(archive, tmp_path)
+        archive.extractall(tmp_path)
     return tmp_path
 
 

@@ -64,5 +64,5 @@ def test_clients_of_etcd_use_it(cluster: Cluster) -> None:
 def _serves(client: EtcdKeys) -> bool:
     try:
         return client.put({"ready": "1"})
-    except (Failed, Unknown):
+    except Failed, Unknown:
         return False

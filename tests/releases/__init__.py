@@ -9,8 +9,6 @@ import tarfile
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from tests.archives import extract
-
 ROOT = Path(__file__).resolve().parent.parent.parent
 INTERFACE = ROOT / "tests/releases/interface.json"
 PACKAGES = ("cli", "jepsen", "metadata", "partitions", "raftlog")
@@ -44,7 +42,7 @@ def check_out(commit: str, directory: Path, *more: str) -> Path:
     command = ["git", "archive", commit, "Makefile", *PACKAGES, *more]
     packed = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
     with tarfile.open(fileobj=io.BytesIO(packed)) as archive:
-        extract(archive, directory)
+        archive.extractall(directory)
     return directory
 
 
@@ -60,12 +58,12 @@ def released_code(commit: str, directory: Path) -> Path:
             packaging docs/examples pyproject.toml README.md Makefile | xz -9e
     """
     with tarfile.open(ROOT / f"tests/releases/code/{commit}.tar.xz") as archive:
-        extract(archive, directory)
+        archive.extractall(directory)
     return directory
 
 
 def unpack(commit: str, directory: Path) -> dict[str, Any]:
     """Unpack the directories of a release; returns what it wrote down about them."""
     with tarfile.open(ROOT / f"tests/releases/directories/{commit}.tar.xz") as archive:
-        extract(archive, directory)
+        archive.extractall(directory)
     return json.loads((directory / "written.json").read_text())

@@ -181,7 +181,7 @@ def restore(
     writing = Event()
     try:
         done, findings = running.run(partial(work, on_prepared=writing.set))
-    except (ClusterUnavailable, TimedOut, Unreachable):
+    except ClusterUnavailable, TimedOut, Unreachable:
         if writing.is_set() and not dry_run:
             note("quorate: repeat the command to resume the restore")
         raise

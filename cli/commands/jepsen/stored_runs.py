@@ -28,7 +28,7 @@ LONG_BYTES: Final = 50_000_000
 def _json(ctx: click.Context, param: click.Parameter, text: str | None) -> Any:
     try:
         value = None if text is None else json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return text
     if isinstance(value, list | dict):
         raise click.BadParameter("the value must be a number or a string, not a list or an object")

@@ -73,7 +73,7 @@ class Suite(click.Group):
                 "unfinished run"
             )
             raise
-        except (Failed, click.ClickException, click.exceptions.Exit, click.Abort, BrokenPipeError):
+        except Failed, click.ClickException, click.exceptions.Exit, click.Abort, BrokenPipeError:
             raise
         except Exception:  # Python's own exit code would say that the system is at fault
             note(*format_exc().splitlines())

@@ -84,7 +84,7 @@ def parse(lines: Iterable[str]) -> tuple[list[Compare], list[Operation], list[Op
             if words:
                 make = _condition if words[0] == "if" else _operation
                 parts[words[0]].append(make(*map(os.fsencode, words[1:])))
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             text = f"line {number}: not a line of a transaction: {printable(line[:200])}; {_FORM}"
             raise Invalid(text) from None
     return parts["if"], parts["then"], parts["else"]

@@ -89,6 +89,6 @@ def time_text(milliseconds: int) -> str | None:
         return None
     try:
         moment = datetime.fromtimestamp(milliseconds / 1000, UTC)
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         return str(milliseconds)
     return moment.isoformat(timespec="milliseconds")

@@ -117,7 +117,7 @@ def parse_directory(text: str) -> bytes:
     base64."""
     try:
         value = bytes.fromhex(text) if len(text) == 32 else urlsafe_b64decode(text + "==")
-    except (ValueError, Base64Error):
+    except ValueError, Base64Error:
         value = b""
     if len(value) != 16:
         raise ValueError(f"{text!r} is not a directory id (32 hexadecimal digits)")

@@ -466,7 +466,7 @@ class RemoteStore(Store):
         status = Status(*await self.ask("status", len(Status._fields)))
         return status._replace(warnings=tuple(status.warnings))
 
-    async def _snapshot(self, stale: bool) -> AsyncGenerator[bytes, None]:
+    async def _snapshot(self, stale: bool) -> AsyncGenerator[bytes]:
         self._saving += stale
         try:
             await self.ask("snapshot", stale)

@@ -288,7 +288,7 @@ class StoreGuests:
                     hello = await read_hello_frame(sock)
             except PeerFault as error:
                 self.complaints.warning("client refused", peer=peer, reason=str(error))
-            except (OSError, trio.TooSlowError):
+            except OSError, trio.TooSlowError:
                 pass  # it has gone, or is silent
             if hello.startswith(MAGIC):
                 await self._serve(sock, hello)

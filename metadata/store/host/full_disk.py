@@ -71,7 +71,7 @@ async def pause(fs: OsFileSystem, lock: DirectoryLock, pause_s: float) -> None:
         await trio.sleep(CHECK_S)
         try:
             is_same = os.path.samestat(os.fstat(lock.fileno()), os.stat(fs.root / LOCK_NAME))
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             is_same = False
         if not is_same:
             raise DiskFailed(f"the files in {fs.root} were deleted, moved or replaced")

@@ -208,7 +208,7 @@ class LocalStore(Store):
         await self._checkpoint()
         return self.member.status()
 
-    async def _snapshot(self, stale: bool) -> AsyncGenerator[bytes, None]:
+    async def _snapshot(self, stale: bool) -> AsyncGenerator[bytes]:
         self._calls.check_open()
         member = self.member
         if not stale:

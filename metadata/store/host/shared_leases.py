@@ -85,7 +85,7 @@ class _Contender:
         except LeaseNotFound:
             self._lease._lose(f"lease {self._lease.id} was revoked, or has expired")
             raise LeaseLost(self._lease._loss) from None
-        except (Refused, Unavailable):
+        except Refused, Unavailable:
             self._may_exist = False
             raise
         return revision
@@ -112,7 +112,7 @@ class _Contender:
         is_final = self._store._next_write_is_barrier()
         try:
             await self._store._write(Delete(self.key))
-        except (Unavailable, OutcomeUnknown):
+        except Unavailable, OutcomeUnknown:
             return False
         except StoreError as error:
             self._lease._lose(f"lease {self._lease.id} was given up to free {self.key!r}: {error}")

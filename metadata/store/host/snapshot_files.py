@@ -33,7 +33,7 @@ _ADVICE = (
 )
 
 
-async def save_parts(parts: AsyncGenerator[bytes, None], path: Path, allow_stale: bool) -> Saved:
+async def save_parts(parts: AsyncGenerator[bytes], path: Path, allow_stale: bool) -> Saved:
     """Write a snapshot's parts to a file with `save`. Raises StaleSnapshot.
 
     Without `allow_stale`, a stale snapshot replaces nothing, and raises even if it was saved. With
@@ -41,7 +41,7 @@ async def save_parts(parts: AsyncGenerator[bytes, None], path: Path, allow_stale
     """
     kinds: list[bool] = []
 
-    async def noted() -> AsyncGenerator[bytes, None]:
+    async def noted() -> AsyncGenerator[bytes]:
         async for part in parts:
             if not kinds:
                 kinds.append(part == STALE)
@@ -84,7 +84,7 @@ def _is_newer(file: Path, other: Path) -> bool:
     except ValueError:
         return False
     try:
-        return any(map(gt, present, revisions(other)))
+        return any(map(gt, present, revisions(other), strict=False))
     except (InvalidFile, ValueError) as error:
         raise StaleSnapshot(
             f"{file} is not replaced, because the new snapshot cannot be read: {error}"

@@ -21,8 +21,8 @@ from types import MethodType
 from typing import Any, Final
 from weakref import ref
 
-_WITH_INSTRUCTIONS: Final = ("BEFORE_WITH", "BEFORE_ASYNC_WITH", "LOAD_SPECIAL")
-"""The instructions by which a `with` statement looks up `__exit__`; the last since Python 3.14."""
+_WITH_INSTRUCTION: Final = "LOAD_SPECIAL"
+"""The instruction by which a `with` statement looks up `__exit__`."""
 
 
 class Statement:
@@ -64,6 +64,6 @@ class NotedExit:
             return self._function
         method = MethodType(self._function, manager)
         caller = sys._getframe().f_back
-        if caller and opname[caller.f_code.co_code[caller.f_lasti]] in _WITH_INSTRUCTIONS:
+        if caller and opname[caller.f_code.co_code[caller.f_lasti]] == _WITH_INSTRUCTION:
             manager.statement.note_exit(method)
         return method

@@ -637,7 +637,7 @@ class Store(AuthMethods):
         """List leases with ids above `after`, as `Lessor.leases` does."""
 
     @abstractmethod
-    def _snapshot(self, stale: bool) -> AsyncGenerator[bytes, None]:
+    def _snapshot(self, stale: bool) -> AsyncGenerator[bytes]:
         """Yield the parts of a snapshot. Unless it is `stale`, it includes all writes that were
         acknowledged before."""
 

@@ -261,7 +261,7 @@ def _task_or_thread() -> object:
     programs that do not use it."""
     try:
         return sys.modules["asyncio"].current_task() or threading.current_thread()
-    except (KeyError, AttributeError, RuntimeError):
+    except KeyError, AttributeError, RuntimeError:
         return threading.current_thread()
 
 

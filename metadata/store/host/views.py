@@ -219,7 +219,7 @@ class _Follower:
             try:
                 try:
                     await self._follow()
-                except (Compacted, FutureRevision):
+                except Compacted, FutureRevision:
                     await self.load()
             except StoreError as error:
                 self.view._fail(error)

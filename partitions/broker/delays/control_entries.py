@@ -160,7 +160,9 @@ def decode_kept(kind: int, data: bytes | None) -> list[DeliveryRefusal]:
 
 def _encode_numbers(numbers: list[int]) -> bytes:
     """Store each number as its difference from the previous one, which compresses well."""
-    return zlib.compress(pack(f">{len(numbers)}q", *map(sub, numbers, [0, *numbers])), 1)
+    return zlib.compress(
+        pack(f">{len(numbers)}q", *map(sub, numbers, [0, *numbers], strict=False)), 1
+    )
 
 
 def _decode_numbers(data: bytes) -> list[int]:

@@ -47,5 +47,5 @@ def decode(body: bytes) -> BrokerMembership | None:
     """Parse the body of a `/cluster` response, or return None if it is not one."""
     try:
         return msgspec.json.decode(body, type=BrokerMembership)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return None

@@ -22,12 +22,12 @@ def sync_files(fs: FileSystem, path: str) -> None:
     """
     try:
         names = fs.listdir(path)
-    except (OSError, CorruptLog):
+    except OSError, CorruptLog:
         return  # it is missing: the reason for being offline names that
     for name in names:
         try:
             file = fs.open(f"{path}/{name}")
-        except (OSError, CorruptLog):
+        except OSError, CorruptLog:
             continue
         try:
             file.sync()

@@ -191,7 +191,7 @@ class PartitionReplica:
         try:
             with self.log.nowait():
                 return self.log.end_offset(index)
-        except (Compacted, WouldBlock):
+        except Compacted, WouldBlock:
             return NO_OFFSET
         except CorruptLog as error:
             raise self._distrusted(error) from error

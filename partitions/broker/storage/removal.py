@@ -59,7 +59,7 @@ def _remove_directory(fs: FileSystem, path: str) -> Iterator[None]:
     for name in fs.listdir(path):
         try:
             fs.unlink(f"{path}/{name}")
-        except (OSError, CorruptLog):
+        except OSError, CorruptLog:
             continue  # a directory, or an error that `rmtree` reports
         yield
     fs.rmtree(path)

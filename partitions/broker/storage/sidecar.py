@@ -206,6 +206,6 @@ def _record(kind: int, body: bytes) -> Record | None:
             base, index, birth_index, term, birth_term = _START.unpack_from(body)
             birth = (birth_index, birth_term)
             return Start(birth, base, index, term, body[_START.size :])
-    except (StructError, ValueError):
+    except StructError, ValueError:
         return None
     return None

@@ -239,7 +239,7 @@ class Copier:
         self.progress.cycle_begun_s = self._network.now_s()
         try:
             done = await self._cycle()
-        except (ClientError, CopyError):
+        except ClientError, CopyError:
             self.progress.failed_cycles += 1
             raise
         finally:

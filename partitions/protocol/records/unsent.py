@@ -77,7 +77,7 @@ def decode_entry(text: str) -> JournalEntry | None:
     their topics. Return None if `text` is not in that format."""
     try:
         entry = msgspec.msgpack.decode(zlib.decompress(b85decode(text)), type=JournalEntry)
-    except (ValueError, zlib.error, msgspec.DecodeError):
+    except ValueError, zlib.error, msgspec.DecodeError:
         return None
     if len(entry.bounds) % 2 == 0 or min(entry.bounds) < 0:
         return None
@@ -146,7 +146,7 @@ class Unsent:
     def spans(self) -> list[range]:
         """Return the ranges of offsets whose dead letters are not sent back yet, in order. The last
         range stops at the partition's end offset, and may be empty."""
-        return list(map(range, self.bounds[::2], [*self.bounds[1::2], self.end]))
+        return list(map(range, self.bounds[::2], [*self.bounds[1::2], self.end], strict=False))
 
     def first_from(self, offset: int) -> int:
         """Return the first offset at or after `offset` whose dead letter has not been sent back."""

@@ -134,7 +134,7 @@ def is_respelled(kind: str, one: str, other: str) -> bool:
         return msgspec.json.encode(first, order="sorted") == msgspec.json.encode(
             second, order="sorted"
         )
-    except (msgspec.MsgspecError, RecursionError):
+    except msgspec.MsgspecError, RecursionError:
         return False
 
 

@@ -65,7 +65,7 @@ def _has_name(schema: StoredSchema, candidates: set[str]) -> bool:
 def _name_of(text: str, *, is_avro: bool) -> str | None:
     try:
         head = msgspec.json.decode(text, type=_Head | str)
-    except (msgspec.MsgspecError, RecursionError):
+    except msgspec.MsgspecError, RecursionError:
         return None
     if isinstance(head, str):
         return head

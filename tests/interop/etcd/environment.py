@@ -8,7 +8,6 @@ import venv
 from pathlib import Path
 
 from jepsen.systems.kafka_jars import MissingTool
-from tests.archives import extract
 
 REQUIREMENTS = Path(__file__).with_name("requirements.txt")
 DIRECTORY = Path(__file__).parents[3] / "build" / "interop-etcd"
@@ -35,5 +34,5 @@ def install() -> None:
         if done.returncode:
             raise MissingTool(f"pip could not {arguments[0]} it: {done.stderr.strip()[-500:]}")
     with tarfile.open(DIRECTORY / f"{AETCD}.tar.gz") as archive:
-        extract(archive, DIRECTORY)
+        archive.extractall(DIRECTORY)
     complete.write_text(REQUIREMENTS.read_text())

@@ -145,7 +145,7 @@ class Patroni(Processes):
         try:
             pid = int((data / "postmaster.pid").read_text().split()[0])
             return pid if Path(f"/proc/{pid}/cwd").samefile(data) else None
-        except (OSError, IndexError):
+        except OSError, IndexError:
             return None
 
     @property
@@ -177,7 +177,7 @@ class Patroni(Processes):
         try:
             connection.request("GET", f"/{what}")
             return json.load(connection.getresponse())
-        except (OSError, HTTPException, ValueError):
+        except OSError, HTTPException, ValueError:
             return {}
         finally:
             connection.close()

@@ -54,7 +54,7 @@ class Servers(Processes):
         """Without a write, so that revisions are the same in every run."""
         try:
             return len(self._keys(node).members()) == len(self.nodes)
-        except (Failed, Unknown):
+        except Failed, Unknown:
             return False
 
     def _keys(self, node: int) -> EtcdKeys:

@@ -10,7 +10,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from jepsen.systems import kafka_jars as jars
+from tests.interop import conda
 
+OLD_PYTHON = "3.11"
 HERE = Path(__file__).parent
 CACHE = jars.CACHE / "quorate" / "old-clients"
 INSTALL_S = 600.0
@@ -62,7 +64,16 @@ class Java(Client):
         pom = CACHE / f"java-{self.version}.xml"
         pom.write_text(POM.format(version=self.version))
         jars.install(pom, self._folder)
-        _run("javac", "-cp", f"{self._folder}/*", "-d", self._folder, HERE / "Driver.java")
+        _run(
+            "javac",
+            "--release",
+            "25",
+            "-cp",
+            f"{self._folder}/*",
+            "-d",
+            self._folder,
+            HERE / "Driver.java",
+        )
 
     @property
     def _folder(self) -> Path:
@@ -86,7 +97,7 @@ class Sarama(Client):
 
 @dataclass(frozen=True)
 class Python(Client):
-    """`version` has the requirements, the library first."""
+    """`version` has the requirements, the library first. It runs on a Python of its time."""
 
     module: str = ""
 
@@ -94,19 +105,23 @@ class Python(Client):
         complete = self._folder / jars.COMPLETE
         if not complete.exists() or complete.read_text() != self.version:
             shutil.rmtree(self._folder, ignore_errors=True)
-            pip = (sys.executable, "-m", "pip", "install", "--quiet", "--only-binary=:all:")
+            pip = (self._interpreter, "-m", "pip", "install", "--quiet", "--only-binary=:all:")
             _run(*pip, "--target", self._folder, *self.version.split())
             complete.write_text(self.version)
         _run(*self._python, "-c", f"import {self.module}")
 
     @property
     def _folder(self) -> Path:
-        return CACHE / f"{self.version.split()[0]}-{sys.implementation.cache_tag}"
+        return CACHE / f"{self.version.split()[0]}-{OLD_PYTHON}"
+
+    @property
+    def _interpreter(self) -> str:
+        return str(conda.program(f"python={OLD_PYTHON}", "python"))
 
     @property
     def _python(self) -> list[str]:
         # -S and -P: neither the project's packages nor this folder are on the path.
-        return ["env", f"PYTHONPATH={self._folder}", sys.executable, "-S", "-P"]
+        return ["env", f"PYTHONPATH={self._folder}", self._interpreter, "-S", "-P"]
 
     def command(self) -> list[str]:
         return [*self._python, str(HERE / "driver.py"), self.module]

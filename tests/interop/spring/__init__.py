@@ -36,7 +36,17 @@ def run() -> Iterator[tuple[str, list[Result]]]:
 
 def attempt(directory: Path) -> Result:
     """The fixture's secure mode is that of `quorate dev --secure`."""
-    compiler = ["javac", "-proc:none", "-cp", f"{JARS}/*", "-d", directory, HERE / "Shop.java"]
+    compiler = [
+        "javac",
+        "--release",
+        "25",
+        "-proc:none",
+        "-cp",
+        f"{JARS}/*",
+        "-d",
+        directory,
+        HERE / "Shop.java",
+    ]
     subprocess.run(compiler, check=True, timeout=PATIENCE_S)
     with kafka_broker(secure=True) as kafka:
         kafka.create_user("alice", produce=["alice-*"], consume=["alice-*"], groups=["alice-*"])

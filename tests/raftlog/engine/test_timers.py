@@ -28,6 +28,7 @@ class Node:
     deadline: int | None
     role: Role = Role.FOLLOWER
     confirmed: bool = False
+    term: int = 0
 
 
 class World:

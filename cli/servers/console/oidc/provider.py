@@ -254,7 +254,7 @@ def _request(url: str, form: bytes | None = None, headers: dict[str, str] | None
     except OSError as error:
         reason = error.reason if isinstance(error, URLError) else error
         raise ProviderUnavailable(f"no response from {url}: {reason}") from None
-    except (HTTPException, ValueError):
+    except HTTPException, ValueError:
         raise ProviderUnavailable(f"the response of {url} is broken, or too long") from None
 
 

@@ -67,6 +67,6 @@ def decode(text: str, kept: dict[str, str]) -> Cursor | None:
     try:
         packed = base64.urlsafe_b64decode(kept.get(text, "") if text.startswith(_NAMED) else text)
         fields = _DECODER.decode(zlib.decompressobj().decompress(packed, _BYTES_MAX))
-    except (ValueError, zlib.error, msgspec.DecodeError):
+    except ValueError, zlib.error, msgspec.DecodeError:
         return None
     return Cursor(fields[0], {n: ScanSpan(*span) for n, span in fields[1].items()}, *fields[2:])

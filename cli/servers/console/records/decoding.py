@@ -102,7 +102,7 @@ def _indented(data: bytes) -> bytes | None:
     """Indent JSON without changing its numbers or the order of its keys. Return None if invalid."""
     try:
         compact = msgspec.json.format(data, indent=0)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return None
     brackets = _BRACKET.findall(_STRING.sub(b"", compact))
     depth = max(accumulate(1 if each in b"[{" else -1 for each in brackets), default=0)

@@ -270,7 +270,7 @@ def _as_json(text: bytes) -> bytes:
     """Return the text as JSON. A bare word that is not valid JSON is quoted as a string."""
     try:
         json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         if not text.lstrip().startswith((b"{", b"[", b'"')):
             return json.dumps(text.decode()).encode()
     return text

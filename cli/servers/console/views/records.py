@@ -492,7 +492,7 @@ async def download(visit: Visit, topic: str) -> Response:
 
     first = await next_lines()  # a refusal can still be a page
 
-    async def lines() -> AsyncGenerator[bytes, None]:
+    async def lines() -> AsyncGenerator[bytes]:
         text = first
         while text is not None:
             yield text
@@ -504,7 +504,7 @@ async def download(visit: Visit, topic: str) -> Response:
 class _Download(StreamingResponse):
     """A response that closes its generator, which Starlette leaves open after a disconnect."""
 
-    body_iterator: AsyncGenerator[bytes, None]
+    body_iterator: AsyncGenerator[bytes]
 
     async def stream_response(self, send: Send) -> None:
         async with aclosing(self.body_iterator):

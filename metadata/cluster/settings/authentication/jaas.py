@@ -15,8 +15,7 @@ USER_PREFIX: Final = "user_"
 _GAP: Final = r"(?:\s|/\*[\s\S]*?(?:\*/|\Z)|/[^\n\r]*)*+"
 """White space and comments. In Java's tokenizer, a single slash also begins a comment."""
 _QUOTED: Final = r""""(?:[^"\\]|\\[\s\S])*+"|'(?:[^'\\]|\\[\s\S])*+'"""
-# Atomic, because before Python 3.11.5 (Debian 12) a possessive repeat keeps part of a failed round.
-_BARE: Final = r"""(?>(?!/\*|//\s)[^\s"';{}])++"""
+_BARE: Final = r"""(?:(?!/\*|//\s)[^\s"';{}])++"""
 _NAME: Final = rf"{_QUOTED}|{_BARE.format('=')}"
 _VALUE: Final = rf"{_QUOTED}|{_BARE.format('')}"
 _HEAD: Final = re.compile(

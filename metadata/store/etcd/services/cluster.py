@@ -81,7 +81,7 @@ class ClusterService:
             (url,) = request.peerURLs
             address = normal(url.removeprefix(SCHEME).removeprefix("https://"))
             refuse_invalid(AddMember(address))
-        except (ValueError, InvalidRequest):
+        except ValueError, InvalidRequest:
             raise Rejected(MEMBER_BAD_URLS) from None
         listed = self._backend.member.membership.listed
         if any(member.address == address and member.node != owner for member in listed):

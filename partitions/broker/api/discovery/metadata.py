@@ -19,7 +19,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from hashlib import sha256
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from metadata.cluster.decisions.balance import has_majority
 from metadata.cluster.decisions.topics import name_fault
@@ -51,7 +51,7 @@ not use it."""
 _Broker = schema.MetadataResponseBroker
 _Topic = schema.MetadataResponseTopic
 _Wanted = schema.MetadataRequestTopic
-_Answer: TypeAlias = EncodedBody | CancellablePending[Any]
+type _Answer = EncodedBody | CancellablePending[Any]
 AUTO_CREATE_MAX = 100
 """One Metadata request creates at most this many topics."""
 

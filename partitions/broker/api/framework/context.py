@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import NamedTuple, ParamSpec, TypeAlias, TypeVar
+from typing import NamedTuple, ParamSpec, TypeVar
 
 from partitions.broker.api.framework.client_traffic import UNCOUNTED, ClientUsage
 from partitions.broker.pending import Pending
@@ -115,4 +115,4 @@ class CloseConnection(Exception):
     """Raised by a handler to close the connection. The text is one sentence for the log."""
 
 
-Answer: TypeAlias = R | EncodedBody | Pending[R] | CancellablePending[R] | None
+type Answer[R] = R | EncodedBody | Pending[R] | CancellablePending[R] | None

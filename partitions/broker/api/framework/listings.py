@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from itertools import islice
-from typing import Protocol, TypeAlias, TypeVar, cast
+from typing import Protocol, TypeVar, cast
 
 from partitions.broker.api.framework.context import Answer, EncodedBody, RequestContext
 from partitions.broker.api.framework.response_queue import ResponseQueue, Steps, encode_body
@@ -32,7 +32,7 @@ IDS_PER_STEP = threshold(1_000, tiny=(2,))
 C = TypeVar("C", bound=PartitionCoordinator)
 M = TypeVar("M", bound=wire.Message)
 R = TypeVar("R", bound=wire.Response)
-Rows: TypeAlias = Iterator[M | None]
+type Rows[M: wire.Message] = Iterator[M | None]
 """The rows of a listing, with None for each id that was examined without giving a row, so that this
 work counts towards a step too. May raise KafkaError."""
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Generator, Hashable
 from functools import partial
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from partitions.broker.api.framework.context import CancellablePending, EncodedBody, FailedResponse
 from partitions.protocol import wire
@@ -22,7 +22,7 @@ that other work can run."""
 _HEAD_BYTES = 8
 """The first this many bytes of an encoded response are its size and correlation id, which the
 connection writes for each request."""
-Steps: TypeAlias = Generator[None, None, EncodedBody]
+type Steps = Generator[None, None, EncodedBody]
 
 
 def encode_body(version: int, response: wire.Response) -> EncodedBody:

@@ -269,7 +269,7 @@ def _decode_offset_key(data: bytes) -> OffsetKey:
         if len(data) == topic_end + _PARTITION_BYTES <= 0x7FFF:
             group, topic = data[4:group_end].decode(), data[group_end + 2 : topic_end].decode()
             return _new(OffsetKey, (group, topic, _INT32.unpack_from(data, topic_end)[0]))
-    except (IndexError, UnicodeDecodeError):
+    except IndexError, UnicodeDecodeError:
         pass  # The schema's decoder reads the key, or says what is wrong with it.
     key = read_key(record_keys.OffsetKey, data)
     return OffsetKey(key.group, key.topic, key.partition)

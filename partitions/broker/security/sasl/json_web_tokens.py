@@ -131,7 +131,7 @@ def _key(data: Any) -> _Key | None:
         algorithms = _SIGNS_WITH[curve]
         if given.get("alg") not in (None, "", given["kty"]):
             algorithms = tuple([each for each in algorithms if each == given["alg"]])
-    except (JoseError, ValueError, TypeError, KeyError, AttributeError):
+    except JoseError, ValueError, TypeError, KeyError, AttributeError:
         return None
     names = {name: given[name] for name in given.keys() & {"kid", *_THUMBPRINTS}}
     return _Key(public, names, algorithms) if algorithms else None
@@ -153,7 +153,7 @@ def _parts(token: bytes) -> tuple[Any, bytes, bytes]:
     try:
         head, body, signature = map(_decoded, token.split(b"."))
         return json.loads(head), body, signature
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         reason = "the token is not a signed JWT: opaque and encrypted tokens cannot be checked"
         raise SaslFailed(reason) from None
 
@@ -163,7 +163,7 @@ def unverified_claims(token: bytes) -> dict[str, Any] | None:
     this is only for the token's holder."""
     try:
         claims = json.loads(_parts(token)[1])
-    except (SaslFailed, ValueError, RecursionError):
+    except SaslFailed, ValueError, RecursionError:
         return None
     return claims if isinstance(claims, dict) else None
 

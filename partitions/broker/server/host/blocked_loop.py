@@ -9,7 +9,6 @@ of time, so a process that was stopped as a whole triggers nothing.
 
 from __future__ import annotations
 
-import gc
 import socket
 import sys
 import threading
@@ -118,11 +117,7 @@ def _complain(where: str) -> None:
 
 def file_operation(thread: int) -> str:
     """Return the innermost calls of `thread` if it is in a file operation, or else ""."""
-    collects = gc.isenabled()
-    gc.disable()  # early releases of Python 3.11 can deadlock if this call starts a collection
     frame = sys._current_frames().get(thread)
-    if collects:
-        gc.enable()
     stack = traceback.walk_stack(frame) if frame else ()
     calls = [(each.f_globals.get("__name__"), each.f_code.co_name, line) for each, line in stack]
     own = list(dropwhile(lambda call: call[0] in _LIBRARY, calls))

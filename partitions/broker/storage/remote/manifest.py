@@ -206,7 +206,7 @@ class ManifestWriter:
         written again."""
         try:
             return (await newest_head(self._store, self._prefix))[1].previous
-        except (ObjectMissing, BadManifest):
+        except ObjectMissing, BadManifest:
             return None
 
     async def _put(self, key: str, page: ManifestPage, more: Mapping[str, object]) -> None:

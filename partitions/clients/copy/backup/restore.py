@@ -568,7 +568,7 @@ class BackupRestore:
             return None if CopySubject.USER in point.description.unseen else []
         try:
             data = passphrase.decrypt(await self._repository.get(file.key, file.size))
-        except (BackupDamaged, CopyRefused):  # The passphrase may have been changed.
+        except BackupDamaged, CopyRefused:  # The passphrase may have been changed.
             return None
         return msgspec.json.decode(data, type=list[CopiedUser])
 

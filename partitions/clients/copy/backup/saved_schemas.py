@@ -137,7 +137,7 @@ class SavedSchemas:
 
     async def _read(
         self, name: str, segments: Iterable[BackupSegment], span: OffsetSpan
-    ) -> AsyncGenerator[CopyChunk | CopyFaultCause, None]:
+    ) -> AsyncGenerator[CopyChunk | CopyFaultCause]:
         at = span.start
         for some in batched(segments, 4):
             starts = [at, *[each.end for each in some]]

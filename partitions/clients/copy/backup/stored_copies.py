@@ -20,7 +20,7 @@ from partitions.clients.copy.continuity import KEYS_MAX, Digest, digests
 from partitions.clients.copy.model import CopyChunk, OffsetSpan
 from partitions.protocol.errors import KafkaError
 
-Records = AsyncGenerator[tuple[int, Digest], None]
+Records = AsyncGenerator[tuple[int, Digest]]
 
 
 class StoredCopy:

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Generator
 from typing import Protocol, TypeVar
 
 T = TypeVar("T")
-Exchange = Generator[bytes, bytes, None]
+Exchange = Generator[bytes, bytes]
 """An Exchange yields the client's SASL messages of one authentication, and is sent the broker's."""
 
 

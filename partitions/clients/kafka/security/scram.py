@@ -20,7 +20,7 @@ class FalseServer(Exception):
 
 def authenticate(
     mechanism: ScramMechanism, user: str, password: str, nonce: str
-) -> Generator[bytes, bytes, None]:
+) -> Generator[bytes, bytes]:
     """Yield the client's SCRAM messages and receive the server's, or raise FalseServer.
 
     `nonce` must be random printable characters without a comma.
@@ -32,7 +32,7 @@ def authenticate(
     try:
         salt, iterations = b64decode(fields["s"], validate=True), int(fields["i"])
         whole = fields["r"]
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise FalseServer("the server's first message is malformed") from None
     if not whole.startswith(nonce) or whole == nonce or not 0 < iterations <= ITERATIONS_MAX:
         raise FalseServer("the server's first message has an invalid nonce or number of iterations")

@@ -7,8 +7,7 @@ import ssl
 from typing import Final
 
 CLOSED: Final = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
-"""Errors that mean that the peer has closed the connection. Early releases of Python 3.11 raise the
-last one."""
+"""Errors that mean that the peer has closed the connection."""
 _UNKNOWN_AUTHORITY: Final = (2, 18, 19, 20, 21)
 """OpenSSL's verification codes for a certificate whose issuer is not trusted."""
 _OTHER_NAME: Final = (62, 64)

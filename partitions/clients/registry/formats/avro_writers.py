@@ -56,7 +56,7 @@ def load(text: bytes, warn: Callable[[str], object]) -> object:
         value, end = _scan(source)
         if end == len(source):
             return value
-    except (ValueError, ArithmeticError):
+    except ValueError, ArithmeticError:
         pass
     return json_text.load_to_encode(text, warn)
 
@@ -174,7 +174,7 @@ class LongWriter(AvroWriter):
         if isinstance(value, str) and self._of_text is not None:
             try:
                 value = self._of_text(value)
-            except (ValueError, ArithmeticError):
+            except ValueError, ArithmeticError:
                 raise self.misfit(value, output) from None
         if type(value) is not int or not self._least <= value <= self._most:
             raise self.misfit(value, output)
@@ -206,7 +206,7 @@ class RealWriter(AvroWriter):
             return float(value)
         try:
             return floats.nearest(exact(value), self._kind, output.path(), output.warnings.append)
-        except (ValueError, ArithmeticError):
+        except ValueError, ArithmeticError:
             raise self.misfit(value, output) from None
 
 
@@ -257,7 +257,7 @@ class BytesWriter(AvroWriter):
     def write(self, value: object, output: AvroOutput) -> None:
         try:
             data = self._convert(exact(value), output)
-        except (ValueError, ArithmeticError):
+        except ValueError, ArithmeticError:
             raise self.misfit(value, output) from None
         if self._size is None:
             output.sized(data)

@@ -458,6 +458,6 @@ def matches(pattern: str, name: str) -> bool:
         found = regex.search(pattern, name, timeout=_PATTERN_SECONDS_MAX, concurrent=True)
     except TimeoutError:
         raise OverLimit(f"The pattern {brief(pattern)} is too slow to be checked.") from None
-    except (regex.error, RecursionError):
+    except regex.error, RecursionError:
         raise InvalidSchema(f"The pattern {brief(pattern)} is not a regular expression.") from None
     return found is not None

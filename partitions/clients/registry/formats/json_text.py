@@ -107,7 +107,7 @@ def load_value(
         raise InvalidData(f"The data is not JSON: {_located(error)}.") from None
     except UnicodeDecodeError:
         raise InvalidData("The data is not JSON: it is not UTF-8.") from None
-    except (ValueError, ArithmeticError):
+    except ValueError, ArithmeticError:
         raise InvalidData("The data has a number that is not finite, or too long.") from None
 
 

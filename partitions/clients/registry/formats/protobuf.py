@@ -141,7 +141,7 @@ class _Loader:
             pool = self.pool(file)
             hidden = HiddenNames(file, self.files.values())
             return ProtobufPrinter(file, pool, False, self._budget, hidden).text()
-        except (DecodeError, ValueError, LookupError, TypeError):
+        except DecodeError, ValueError, LookupError, TypeError:
             raise InvalidSchema(
                 "The schema is neither the text of a .proto file nor a descriptor in base64."
             ) from None

@@ -296,7 +296,7 @@ def _of_streams(
         "coordinator": group.coordinator,
         **_progress(found, _offset_rows(group, found)),
         **stalled,
-        "members": list(map(_worker_row, group.members, about.members)),
+        "members": list(map(_worker_row, group.members, about.members, strict=False)),
         "topology": [_subtopology_row(part) for part in group.subtopologies],
     }
 

@@ -52,7 +52,7 @@ class ShareCounts:
         client = self._client
         try:
             address = (await admin_ports(client, [broker]))[broker].address
-        except (Failed, ClientError):  # the client may not ask for brokers' settings
+        except Failed, ClientError:  # the client may not ask for brokers' settings
             return {}
         tls = client.network.security.tls if isinstance(client.network, Sockets) else None
         try:

@@ -13,7 +13,7 @@ import sys
 import sysconfig
 from typing import Final
 
-TESTED_PYTHONS: Final = ((3, 11), (3, 12), (3, 13), (3, 14))
+TESTED_PYTHONS: Final = ((3, 14), (3, 15))
 """In these versions of Python, an `SSLContext` begins with the pointer to OpenSSL's context. When
 you add a version, run `tests/platforms/openssl_pointer.py` with it."""
 _SET_SIGALGS_LIST: Final = 98

@@ -126,7 +126,7 @@ def _successor(former: ClientSettings, new: ClientSettings) -> ClientSettings:
 def _stamp(path: str) -> object:
     try:
         found = os.stat(os.path.expanduser(path))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns
 

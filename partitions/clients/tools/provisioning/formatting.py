@@ -122,7 +122,7 @@ def _former_ids(data: Path) -> str:
     """
     try:
         snapshot = SnapshotReader(OsFileSystem(data), METADATA_DIRECTORY).meta()
-    except (CorruptLog, DiskFailed, OSError):
+    except CorruptLog, DiskFailed, OSError:
         return ""
     if len(snapshot.configuration.voters) != 1:
         return ""

@@ -306,7 +306,7 @@ class RegistryClient:
             if response.status < HTTPStatus.MULTIPLE_CHOICES:
                 return msgspec.json.decode(response.body, type=kind)
             error = msgspec.json.decode(response.body, type=_Error)
-        except (ValueError, msgspec.DecodeError, RecursionError):
+        except ValueError, msgspec.DecodeError, RecursionError:
             said = response.status_line.partition(" ")[2][:80]
             cause = f"does not respond as a schema registry: it says {said}"
             error = _Error(f"{self._servers[0]} {cause}", response.status)

@@ -194,7 +194,7 @@ class RegistryDecoder:
             found = unknown if entry is None else parsed(self._client, entry)
         except InvalidSchema as error:
             found = InvalidData(f"Schema {wanted} cannot be used. {error}")
-        except (RegistryRefused, PreconditionFailed):
+        except RegistryRefused, PreconditionFailed:
             raise
         except Failed as error:
             self._failure = time.monotonic() + PAUSE_S, error

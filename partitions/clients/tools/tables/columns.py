@@ -249,7 +249,7 @@ class Column:
         if is_needed or not self.sampled:
             try:
                 return TableLayout(self._schemas.history(written))
-            except (Invalid, Unreachable):
+            except Invalid, Unreachable:
                 if is_needed or self._schemas.is_named:
                     raise
         return TableLayout(SchemaHistory(written, [], set()))

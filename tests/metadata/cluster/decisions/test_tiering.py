@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pathlib import PurePosixPath
+from pathlib import Path
 
 import pytest
 
@@ -153,5 +153,5 @@ def test_a_refused_address_is_not_repeated(name: str, text: str, says: str) -> N
 
 @pytest.mark.parametrize("path", ["/my bücket", "/100%", "/%20", "/a#b?c", "/ends with "])
 def test_the_url_of_a_folder_may_have_escapes(path: str) -> None:
-    url = parse_url(PurePosixPath(path).as_uri())
+    url = parse_url(Path(path).as_uri())
     assert url.path == path and parse_url(str(url)) == url

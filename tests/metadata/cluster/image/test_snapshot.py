@@ -90,7 +90,7 @@ def test_damaged_snapshots_are_refused(seed: int, at: int, flip: int) -> None:
     data[at] ^= flip
     try:
         copy = decode_snapshot(bytes(data))
-    except (RecordError, ImageError):
+    except RecordError, ImageError:
         return
     pytest.fail(f"byte {at} changed, and it became {copy}")
 

@@ -44,7 +44,7 @@ def announced(trouble, decision):
 def step(decisions, troubles, now_us, *, is_late=False):
     """All decide at the same time. With `is_late`, nobody has heard of the troubles yet."""
     heard = ["none"] * len(troubles) if is_late else troubles
-    table, after = dict(enumerate(map(announced, heard, decisions))), []
+    table, after = dict(enumerate(map(announced, heard, decisions, strict=False))), []
     for node, before in enumerate(decisions):
         peers = {peer: state for peer, state in table.items() if peer != node}
         after.append(decide(before, TROUBLES[troubles[node]][0], peers, len(table), now_us))
@@ -73,7 +73,7 @@ def settled(before, troubles, now_us, is_late):
         causes = TROUBLES[trouble][0]
         assert causes - OPTIONAL <= after[node].reasons
         drains = [bool(each[node].reasons) for each in history]
-        assert sum(map(bool.__ne__, drains, drains[1:])) <= 2, ("it flaps", story)
+        assert sum(map(bool.__ne__, drains, drains[1:], strict=False)) <= 2, ("it flaps", story)
         if causes & before[node].reasons and len(confirmed | waiting | by_choice(before)) <= half:
             assert all(drains), ("it leads because of a suspect", story)
         if causes and troubles.count("none") == len(troubles) - 1 and not waiting:

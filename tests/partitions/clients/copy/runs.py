@@ -119,7 +119,7 @@ class Run:
         async def main():
             try:
                 await work(process)
-            except (ClientError, CopyUnavailable):
+            except ClientError, CopyUnavailable:
                 ended.resolve(False)
             ended.resolve(True)
 

@@ -73,7 +73,9 @@ def test_a_restore_names_each_refused_entry_once_and_writes_the_others(site):
         assert await restore.copy() == []
         assert [each.kind for each in restore.findings] == [FindingKind.REFUSED] * 4
         reasons = "t-0: not copied: offset metadata", "1 iterations", "not an IP", "neither an IP"
-        assert all(map(str.__contains__, restore.differences, reasons)), restore.differences
+        assert all(map(str.__contains__, restore.differences, reasons, strict=False)), (
+            restore.differences
+        )
         written = restore.written
         assert await describing.list_acls(site.new) == written.acls == GOOD_ACLS
         assert await describing.quotas(site.new) == written.quotas == [GOOD_QUOTA]

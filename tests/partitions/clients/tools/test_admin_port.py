@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import socket
 import ssl
 from functools import partial
@@ -41,7 +42,8 @@ def test_a_body_is_whole_if_it_has_its_length_and_fits() -> None:
 
 
 def test_the_deadline_is_for_all_reads_of_the_head_together() -> None:
-    sent = HEAD.replace(b"Content", b"A: " + b"b" * 40_000 + b"\r\nContent") + b"alive"
+    header = b"A: " + b"b" * (io.DEFAULT_BUFFER_SIZE // 3) + b"\r\n"
+    sent = HEAD.replace(b"Content", 4 * header + b"Content") + b"alive"
     with pytest.raises(TimeoutError):
         get(sent, deadline=1)
     assert get(sent).is_whole

@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from heapq import heapify, heappop, heappush
 from types import MappingProxyType
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from partitions.broker.coordinators.groups.assigned.members import (
     NOTHING,
@@ -35,9 +35,9 @@ class Subscriber(NamedTuple):
     """The previous target assignment, which the uniform assignor tries to keep."""
 
 
-Assignments: TypeAlias = dict[str, Assignment]
+type Assignments = dict[str, Assignment]
 """An assignor returns each member's partitions, by member id."""
-Assignor: TypeAlias = Callable[[Sequence[Subscriber], Mapping[bytes, int]], Assignments]
+type Assignor = Callable[[Sequence[Subscriber], Mapping[bytes, int]], Assignments]
 """An assignor takes the members and each topic's partition count (by topic id), and returns the
 target assignment."""
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections import defaultdict
 from dataclasses import dataclass
 from enum import IntEnum
-from typing import Any, Generic, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Generic, NamedTuple, TypeVar
 
 from partitions.broker.coordinators.groups.classic.members import size_of as protocols_size
 from raftlog.only_reads import only_reads
 
-TopicIdPartition: TypeAlias = tuple[bytes, int]
-Assignment: TypeAlias = frozenset[tuple[Any, int]]
+type TopicIdPartition = tuple[bytes, int]
+type Assignment = frozenset[tuple[Any, int]]
 """An assignment is a set of (topic id, partition) pairs. In a streams group it is a set of
 tasks."""
 NOTHING: Assignment = frozenset()

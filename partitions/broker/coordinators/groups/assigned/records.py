@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from enum import IntEnum
-from typing import Any, Generic, NamedTuple, TypeAlias
+from typing import Any, Generic, NamedTuple
 
 from partitions.broker.coordinators.groups.assigned.members import (
     Assignment,
@@ -86,7 +86,7 @@ class Matches(NamedTuple):
     """The wall-clock time of that evaluation."""
 
 
-Since: TypeAlias = Mapping[tuple[Any, int], int]
+type Since = Mapping[tuple[Any, int], int]
 """The member epoch in which a member got each of its partitions."""
 
 

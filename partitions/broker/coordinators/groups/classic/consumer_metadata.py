@@ -109,6 +109,6 @@ def subscribed(metadata: bytes) -> list[str] | None:
                 return None
             topics.append(topic.decode())
             at += 2 + size
-    except (StructError, UnicodeDecodeError):
+    except StructError, UnicodeDecodeError:
         return None
     return topics

@@ -6,11 +6,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any, Protocol, TypeAlias, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from partitions.protocol.errors import ErrorCode
 
-Protocols: TypeAlias = tuple[tuple[str, bytes], ...]
+type Protocols = tuple[tuple[str, bytes], ...]
 """Each pair has a protocol's name and the member's metadata for it. The preferred protocol is
 first."""
 UNKNOWN_MEMBER = ""
@@ -27,7 +27,7 @@ class Requester(Protocol[_A_contra]):
         """Send the response to the waiting client. This is called once for each request."""
 
 
-Ticket: TypeAlias = Requester[Any]
+type Ticket = Requester[Any]
 """A ticket is the handle of one pending JoinGroup or SyncGroup request, through which the
 coordinator sends the response. A group's state machine only stores and compares tickets, and never
 calls them."""
@@ -108,7 +108,7 @@ class Persist:
     """None for a tombstone."""
 
 
-Effect: TypeAlias = JoinAnswer | SyncAnswer | Persist
+type Effect = JoinAnswer | SyncAnswer | Persist
 
 
 @dataclass(frozen=True, slots=True)

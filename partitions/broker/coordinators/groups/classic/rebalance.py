@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from partitions.broker.coordinators.groups.classic.members import ClassicMember, ClassicMembers
 from partitions.broker.coordinators.groups.classic.messages import (
@@ -35,7 +35,7 @@ POSTPONE_US_MIN = 1_000_000
 """If no member has rejoined by the end of a rebalance, the group waits at least this long before it
 checks again."""
 _REBALANCING = ErrorCode.REBALANCE_IN_PROGRESS
-Then: TypeAlias = Callable[[int, ErrorCode], None]
+type Then = Callable[[int, ErrorCode], None]
 """Called when a write of the group's record has ended, with the time and the error (NONE if
 committed)."""
 

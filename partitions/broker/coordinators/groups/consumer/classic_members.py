@@ -9,7 +9,6 @@ to join again.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import TypeAlias
 
 from partitions.broker.coordinators.groups.assigned.members import (
     AssignedMember,
@@ -44,7 +43,7 @@ from partitions.broker.coordinators.groups.settings import ConsumerGroupSettings
 from partitions.broker.coordinators.runtime.state import BadRecord
 from partitions.protocol.errors import ErrorCode, KafkaError
 
-TopicName: TypeAlias = Callable[[bytes], str | None]
+type TopicName = Callable[[bytes], str | None]
 """Returns the name for a topic id, or None if the topic was deleted."""
 STICKY_ASSIGNORS = ("sticky", "cooperative-sticky")
 """These work without the user data that some clients, such as librdkafka, put into assignments."""

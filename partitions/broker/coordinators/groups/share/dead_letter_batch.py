@@ -246,7 +246,7 @@ def _of_batch(header: BatchHeader, batch: Buffer, failed: list[FailedRecords]) -
         for source in _decoded(header, batch, failed):
             yield source
             after = source.record.offset + 1
-    except (KafkaError, IndexError):  # brokers do not check the records of a batch
+    except KafkaError, IndexError:  # brokers do not check the records of a batch
         for each in failed:
             first, last = max(after, each.first), min(header.last_offset, each.last)
             for offset in range(first, last + 1):

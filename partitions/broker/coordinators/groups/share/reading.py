@@ -116,7 +116,7 @@ class ShareReader:
                     data = bytes(decompress(head.codec, batch[HEADER_BYTES : head.size]))
                     self._decoded_bytes += len(data)
                     self._offsets = array("q", _record_offsets(head, data))
-            except (KafkaError, IndexError):  # nothing is archived on a guess
+            except KafkaError, IndexError:  # nothing is archived on a guess
                 self._decoded_bytes = DECODED_BYTES
         return self._offsets
 

@@ -12,7 +12,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from functools import cache
 from heapq import heapify, heappop, heappush
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from partitions.broker.coordinators.groups.streams.tasks import (
     SubtopologyRole,
@@ -24,7 +24,7 @@ from partitions.broker.coordinators.groups.streams.tasks import (
 ON_DISK = len(TaskRole)
 """The rank of a process that has a task's state only in its state directory."""
 
-_Candidates: TypeAlias = dict[TaskId, dict[str, int]]
+type _Candidates = dict[TaskId, dict[str, int]]
 """For each task, the processes or members that have its state, each with a rank: its previous
 `TaskRole`, or ON_DISK. The best candidate comes first."""
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from enum import IntEnum
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raftlog.only_reads import only_reads
 
@@ -31,10 +31,10 @@ class SubtopologyRole(NamedTuple):
     subtopology: str
 
 
-Task: TypeAlias = tuple[SubtopologyRole, int]
+type Task = tuple[SubtopologyRole, int]
 """A task in a member's assignment; the number is its partition."""
-Tasks: TypeAlias = frozenset[Task]
-TaskId: TypeAlias = tuple[str, int]
+type Tasks = frozenset[Task]
+type TaskId = tuple[str, int]
 """A task in any role: the name of its subtopology, and its partition number."""
 
 

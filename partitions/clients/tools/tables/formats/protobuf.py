@@ -86,7 +86,7 @@ class ProtobufDecoder(BinaryDecoder):
         try:
             batch = self._batch_class.FromString(_as_repeated_field(values))
             clean = batch.SerializeToString()
-        except (DecodeError, EncodeError):
+        except DecodeError, EncodeError:
             raise InvalidData(f"The data is not a valid message {self._name}.") from None
         batch.DiscardUnknownFields()
         if batch.ByteSize() != len(clean):

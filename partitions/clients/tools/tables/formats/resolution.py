@@ -203,7 +203,7 @@ def _fields(
                 step = Fill(default)
         parts.append(part._replace(shape=shape))
         before.append(step)
-    return list(map(chain, before, resolve(parts)))
+    return list(map(chain, before, resolve(parts), strict=False))
 
 
 def _when_absent(own: VersionField, reader: VersionField) -> pa.Scalar | None:

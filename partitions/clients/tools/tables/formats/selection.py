@@ -4,13 +4,12 @@ need not be decoded."""
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TypeAlias
 
 import pyarrow as pa
 
 from partitions.clients.tools.tables.formats.arrow_types import Path, folded
 
-Selection: TypeAlias = "dict[str, Selection] | None"
+type Selection = dict[str, Selection] | None
 """None selects a whole value. A dict maps each selected field's name, in lower case, to the
 selection within that field.
 

@@ -134,7 +134,7 @@ def test_a_failure_of_every_sync(seed: int) -> None:
         follower.disk.fail_sync(number)
         try:
             story(follower, seed)
-        except (DiskFailed, OSError):
+        except DiskFailed, OSError:
             recover(follower, "kill", Random(number))
             recover(follower, "checkpoints", Random(number))
         else:

@@ -178,7 +178,7 @@ def test_a_failure_of_every_direct_write(monkeypatch) -> None:
         monkeypatch.setattr(VirtualFile, "pwrite_direct", failing)
         try:
             story(follower, 2)
-        except (DiskFailed, OSError):
+        except DiskFailed, OSError:
             recover(follower, "kill", Random(number))
         else:
             assert 1 < number == next(calls)

@@ -59,7 +59,7 @@ def by_json(data, kind):
     try:
         document = data.decode().strip(" \t\r\n") or "null"
         return filled(json.loads(document, parse_float=Decimal), kind)
-    except (ValueError, ArithmeticError):
+    except ValueError, ArithmeticError:
         return REFUSED
 
 

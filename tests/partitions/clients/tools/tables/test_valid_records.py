@@ -83,7 +83,7 @@ def is_same(cell, written):
             is_same(x[1], written[x[0].as_py()]) for x in cell.values
         )
     if pa.types.is_list(cell.type):
-        return len(cell) == len(written) and all(map(is_same, cell, written))
+        return len(cell) == len(written) and all(map(is_same, cell, written, strict=False))
     value = cell.as_py()
     if isinstance(value, date):
         return value == type(value).fromisoformat(written)
@@ -104,7 +104,7 @@ def test_instances_of_pydantic_models_keep_their_values(topics, seeds):
         values = [framed(1, each) for each in texts]
         array, errors = decoded(values, topics.registry)
         assert not errors, seed
-        assert all(map(is_same, array, map(json.loads, texts))), seed
+        assert all(map(is_same, array, map(json.loads, texts), strict=False)), seed
         if seed % 5 == 0:  # A query selects fields, and has to restart after a small sample.
             topics.put(values)
             assert len(topics.sql("select a from t", "--sample=2")[0]) == len(values), seed
