@@ -30,6 +30,7 @@ def issue(
     now = datetime.now(UTC)
     uris = [x509.UniformResourceIdentifier(each) for each in [*map(node_uri, nodes), uri] if each]
     here = [x509.DNSName("localhost"), x509.IPAddress(ip_address("127.0.0.1"))]
+    issuer = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key())
     builder = (
         x509.CertificateBuilder()
         .subject_name(x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)]))
@@ -39,6 +40,7 @@ def issue(
         .not_valid_before(now - timedelta(days=1))
         .not_valid_after(now + timedelta(days=365))
         .add_extension(x509.SubjectAlternativeName([*uris, *here]), critical=False)
+        .add_extension(issuer, critical=False)
     )
     if usages:
         builder = builder.add_extension(x509.ExtendedKeyUsage(usages), critical=False)

@@ -122,5 +122,5 @@ def test_every_number_has_cases() -> None:
 def test_an_overflow_in_compactions_would_be_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(compact, "RETENTION_MS_MAX", INT64)
     workload = Workload(SEED, settings_of(CASES[f"topic:delete.retention.ms={INT64}"]))
-    with pytest.raises(Exception, match="too large"):
+    with pytest.raises(Exception, match="format requires"):
         workload.run()

@@ -215,7 +215,7 @@ def test_a_read_fails_if_a_transaction_holds_back_final_records(
     hidden = f"holds back {topic.name} partition 0 from offset 1; "
     with monkeypatch.context() as patched:
         for module in ("tools.admin.open_transactions", "copy.cluster.source"):
-            patched.setattr(f"partitions.{module}.await_final_records", impatient)
+            patched.setattr(f"partitions.clients.{module}.await_final_records", impatient)
         patched.setattr("cli.records.group_reader.GroupReader", lambda *x: GroupReader(*x[:-1], 0))
         for result in results():
             assert result.code == 7 and hidden in result.err, result.err
