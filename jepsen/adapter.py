@@ -1,6 +1,6 @@
 """The public, stable names for writing an adapter, which lets the suite test another system.
 
-    from jepsen.adapter import Failed, Option, Processes, Register, Unknown
+    from quorate.suite import Failed, Option, Processes, Register, Unknown
 
 - A system is a subclass of `Processes`, or implements `System`. `Option` declares its options.
 - A client implements `Client`. It raises `Failed` or `Unknown`. For a key-value store, it is enough

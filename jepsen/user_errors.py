@@ -31,7 +31,7 @@ def check_system(name: str, system: type) -> None:
     if lacking := [
         each for each in ("kinds", "start", "stop", "client") if not hasattr(system, each)
     ]:
-        said = "An adapter is usually a subclass of jepsen.adapter.Processes"
+        said = "An adapter is usually a subclass of quorate.suite.Processes"
         raise Unsuitable(f"{name} lacks {', '.join(lacking)}. {said}: see docs/jepsen/adapters.md")
     if isinstance(getattr(system, "expects", None), Expects) and not hasattr(system, "judge"):
         raise Unsuitable(

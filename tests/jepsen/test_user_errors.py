@@ -84,7 +84,7 @@ def test_a_client_needs_its_methods(client, said, tmp_path, monkeypatch) -> None
 
 def test_a_class_that_is_no_adapter_is_told_what_it_lacks(monkeypatch) -> None:
     monkeypatch.setitem(SYSTEMS, "mine", type("Mine", (), {"client": print}))
-    with pytest.raises(Unsuitable, match="mine lacks kinds, start, stop"):
+    with pytest.raises(Unsuitable, match=r"mine lacks kinds, start, stop.* quorate\.suite\."):
         runs.workloads_of("mine")
 
 
