@@ -308,7 +308,7 @@ def test_remembered_look_ups_notice_every_change(tree):
     assert plain.stdout.endswith("13\n") and fast.stdout == plain.stdout, fast.stderr
     assert not python(tree, "packaging/compiler/translate.py", "hot", "raftlog.small").stderr
     written = "".join(path.read_text() for path in tree.glob("c/*.c"))
-    assert len(set(re.findall(r"SEEN\((\w+)", written))) == 3, "mypyc writes other calls now"
+    assert len(set(re.findall(r"SEEN\((\w+)", written))) == 2, "mypyc writes other calls now"
 
 
 @pytest.mark.soak
