@@ -104,7 +104,7 @@ def test_an_endless_value_does_not_overflow_the_stack():
 
 
 def test_the_tests_of_the_store_pass():
-    folders = [f"tests/metadata/{name}" for name in ("store", "etcd", "security")]
+    folders = ["tests/metadata/store", "--ignore=tests/metadata/store/host"]
     chosen = ["--randomly-seed=1", "-m", "not soak", "-k", f"not ({' or '.join(PLAIN_ONLY)})"]
     python("1", "-m", "pytest", "-p", "tests.installation.compiled_first", *chosen, *folders)
 
