@@ -222,20 +222,24 @@ def test_delay_topics_are_cancelled_in_retried_and_recovered():
     pytest.fail(f"only this was reached: {checked}")
 
 
+BACKOFF = "partitions.protocol.redelivery_backoff.RedeliveryBackoff"
+DEAD_LETTERS = "partitions.broker.coordinators.groups.share.dead_letter_batch"
+
+
 @pytest.mark.sim
 @pytest.mark.guard
 @pytest.mark.parametrize(
     ("place", "mistake", "anomaly"),
     [
         ("", None, None),
-        ("backoff.RedeliveryBackoff.pause_us", lambda *given: 1, "skipped-backoff"),
-        ("dead_letter_batch._sources", lambda *given: (), "lost-write"),
-        ("dead_letter_batch.ADDED_KEY", "other", "changed-record"),
+        (f"{BACKOFF}.pause_us", lambda *given: 1, "skipped-backoff"),
+        (f"{DEAD_LETTERS}._sources", lambda *given: (), "lost-write"),
+        (f"{DEAD_LETTERS}.ADDED_KEY", "other", "changed-record"),
     ],
 )
 def test_a_queue_is_checked(monkeypatch, place, mistake, anomaly):
     if place:
-        monkeypatch.setattr(f"partitions.broker.coordinators.groups.share.{place}", mistake)
+        monkeypatch.setattr(place, mistake)
     verdict = simulate(plan_of(1, Draw(dead_letter_topic="compacted"))).verdict
     assert list(verdict.anomalies) == ([anomaly] if anomaly else [])
 
