@@ -125,7 +125,7 @@ class FindingKind(Enum):
     OFFSET_KEPT = "group {subject}: the offset in {where} stays {offset}; the source has {wanted}"
     STORE_DIFFERS = "{store}"
     RETENTION_LIFTED = (
-        "topic {subject}: {key} is -1, because {value} would delete restored records at once; "
+        "topic {subject}: {key} is -1, because {value} {effect}; "
         "to set it back, which deletes those records: `{0}`; a drill of this topic alone can keep "
         "the value with `{1}`, and then loses them too"
     )

@@ -7,13 +7,14 @@ from functools import partial
 from typing import Final
 
 from metadata.cluster.settings import TopicConfig
-from partitions.clients.copy.backup import layout
+from partitions.clients.copy.backup import history, layout
+from partitions.clients.copy.backup.history import NumberedPoint, RecoveryPoints
 from partitions.clients.copy.backup.layout import BackupSegment
 from partitions.clients.copy.backup.plan import RestorePlan
 from partitions.clients.copy.backup.repository import Repository
 from partitions.clients.copy.backup.source import read_segment
 from partitions.clients.copy.model import CopyChunk, OffsetSpan, SourceTopic
-from partitions.clients.copy.retention import FirstSegment
+from partitions.clients.copy.retention import FirstSegment, retention_ms
 from partitions.protocol.records import HEADER_BYTES
 from partitions.protocol.retention import is_expired, is_surplus
 from partitions.protocol.rolling import log_config
@@ -45,6 +46,27 @@ async def deletes_at_once(
         return False
     works = [partial(_expires, *each) for each in logs]
     return plan.choice.all_records or any(await repository.each(works))
+
+
+async def with_shortened_retention(backup: RecoveryPoints, plan: RestorePlan) -> set[str]:
+    """Return the ids of the topics with restored records that an earlier point kept for longer."""
+    limits = {key: retention_ms(topic.effective) for key, topic in plan.topics.items()}
+    positions = {key: plan.sources[key].position for key, ms in limits.items() if ms >= 0}
+    found: set[str] = set()
+
+    def visit(point: NumberedPoint) -> dict[str, bool]:
+        is_longer = {}
+        for topic in point.description.topics:
+            if topic.id in positions:
+                is_longer[topic.id] = not 0 <= retention_ms(topic.effective) <= limits[topic.id]
+                if is_longer[topic.id] and point.index < positions[topic.id]:
+                    spans = zip(topic.partitions, plan.topics[topic.id].partitions, strict=False)
+                    if any(a and b and max(a.start, b.start) < min(a.end, b.end) for a, b in spans):
+                        found.add(topic.id)
+        return is_longer
+
+    await history.sample(backup, [each for each in positions.values() if each > 0], visit)
+    return found
 
 
 async def _expires(

@@ -22,7 +22,7 @@ from metadata.input.dates import iso
 from partitions.clients.copy import entries, refusals
 from partitions.clients.copy.backup import changes, clients, layout, older_copies, own_credentials
 from partitions.clients.copy.backup.encryption import Passphrase
-from partitions.clients.copy.backup.expiry import deletes_at_once
+from partitions.clients.copy.backup.expiry import deletes_at_once, with_shortened_retention
 from partitions.clients.copy.backup.files import STORE, STORE_USERS_LEFT_OUT, USERS
 from partitions.clients.copy.backup.history import RecoveryPoints, index_at, point_keys
 from partitions.clients.copy.backup.layout import RecoveryPoint
@@ -71,7 +71,7 @@ from partitions.clients.copy.model import (
     Unprotected,
 )
 from partitions.clients.copy.phases import Phase
-from partitions.clients.copy.retention import KEEP_EVERYTHING, config_of
+from partitions.clients.copy.retention import KEEP_EVERYTHING, config_of, counts_from_arrival
 from partitions.clients.kafka import Client, configs, imports, users
 from partitions.protocol.schemas.state import RegistryState
 
@@ -119,6 +119,7 @@ class BackupRestore:
     """What is to be written: the plan's topics, as fitted to the target, and all else."""
     target: ClusterTarget
     copier: Copier
+    _backup: RecoveryPoints
     _saved: SavedSchemas
 
     def __init__(
@@ -153,6 +154,8 @@ class BackupRestore:
         self._adds_schemas = False
         self._is_source = False
         """Whether the cluster is the one that was backed up. It is only set if it has schemas."""
+        self._shortened: set[str] | None = None
+        """The ids of the topics whose retention was shortened, once that was needed."""
         self._closed: list[SourceTopic] = []
         self._further_credentials: list[CopiedUser] = []
 
@@ -356,7 +359,7 @@ class BackupRestore:
 
     async def _make_plan(self, keys: PackedList[str]) -> None:
         choice, options = self._choice, self._options
-        backup = RecoveryPoints(self._repository, keys)
+        backup = self._backup = RecoveryPoints(self._repository, keys)
         plan = self.plan = await make_plan(backup, choice)
         groups, about_groups = plan_groups(plan)
         self.description = plan.description_with(groups)
@@ -441,7 +444,7 @@ class BackupRestore:
 
     async def _with_settings(self, topic: SourceTopic, defaults: Mapping[str, str]) -> SourceTopic:
         """Return the topic with the user's settings applied, and with any retention limit lifted
-        that would delete restored records at once."""
+        that would delete restored records at once, or may be the mistake that is to be undone."""
         given = {} if topic.name == self.description.registry else dict(self._options.settings)
         if not topic.delay_target:
             given.pop(DELAY_TARGET, None)
@@ -455,8 +458,12 @@ class BackupRestore:
         # In this order, because `retention.ms` also rolls the segments of a tiered topic.
         for key in ("retention.ms", "retention.bytes"):
             config = config_of(saved | given)
+            effect = "would delete restored records at once"
             if not await deletes_at_once(self._repository, plan, topic, config, key):
-                continue
+                may_be_mistake = key == "retention.ms" and key not in given
+                if not (may_be_mistake and await self._was_cut_short(topic, saved | given)):
+                    continue
+                effect = "was shortened to less than the age of restored records"
             if key in given:
                 setting = f"{key}={given[key]}"
                 self.reported.append(
@@ -465,12 +472,25 @@ class BackupRestore:
                 continue
             given[key], option = "-1", config_options({key: saved[key]})
             cures = command("topic alter", topic.name, *option), plan.options_for(topic.id, *option)
+            facts = {"key": key, "value": saved[key], "effect": effect}
             self.reported.append(
-                difference(
-                    FindingKind.RETENTION_LIFTED, topic.name, *cures, key=key, value=saved[key]
-                )
+                difference(FindingKind.RETENTION_LIFTED, topic.name, *cures, **facts)
             )
         return replace(topic, settings=topic.settings | given)
+
+    async def _was_cut_short(self, topic: SourceTopic, values: Mapping[str, str]) -> bool:
+        """Return whether `retention.ms` was shortened to less than the age of restored records.
+
+        Counting from the restore would only put their loss off, by minutes if the unit was wrong.
+        """
+        if not counts_from_arrival(values):
+            return False
+        config = config_of({**values, RETENTION_BASIS: BY_TIMESTAMP})
+        if not await deletes_at_once(self._repository, self.plan, topic, config, "retention.ms"):
+            return False
+        if self._shortened is None:
+            self._shortened = await with_shortened_retention(self._backup, self.plan)
+        return topic.id in self._shortened
 
     def _without_compaction(self, topic: SourceTopic, given: Collection[str]) -> dict[str, str]:
         """Report a topic that became compacted, and return the settings that keep its records.

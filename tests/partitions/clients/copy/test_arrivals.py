@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from partitions.clients.copy.backup.restore import RestoreOptions
 from partitions.clients.copy.mirror.opening import Opening
 from partitions.clients.copy.mirror.promotion import Promotion
 from partitions.testing.reading import bounds
@@ -39,6 +40,42 @@ async def copied(site, kind):
 @pytest.mark.parametrize("kind", ["backup", "mirror"])
 def test_a_copy_keeps_old_records_for_its_own_retention(kind):
     tell(copied, kind)
+
+
+async def shortened_by_mistake(site, former_ms):
+    await backfill(site, {"retention.ms": former_ms})
+    await site.backup()
+    await site.configure("t", RETENTION)
+    await site.backup()
+    (difference,) = (await site.restore()).differences
+    assert "retention.ms is -1, because 30000 was shortened" in difference
+    kept = await site.restore(topics={"t": "kept"}, options=RestoreOptions(settings=RETENTION))
+    assert kept.differences == []
+    await site.sleep(35 * SECOND_US)
+    assert [await bounds(site.new, each) for each in ("t", "kept")] == [(0, 1), (1, 1)]
+
+
+@pytest.mark.parametrize("former_ms", ["-1", "30000000"])
+def test_a_restore_lifts_a_retention_that_was_shortened_below_the_records_age(former_ms):
+    tell(shortened_by_mistake, former_ms)
+
+
+async def shortened_harmlessly(site, is_backfill):
+    """The records came after the change, or are younger than the new retention."""
+    await site.topic("t", 1, {"retention.ms": "-1"})
+    if not is_backfill:
+        await site.write("t", b"v", at_ms=site.now_ms())
+    await site.backup()
+    await site.configure("t", RETENTION)
+    if is_backfill:
+        await site.write("t", b"v", at_ms=1000)
+    await site.backup()
+    assert (await site.restore()).differences == []
+
+
+@pytest.mark.parametrize("is_backfill", [False, True])
+def test_a_restore_keeps_a_shortened_retention_that_cost_no_records(is_backfill):
+    tell(shortened_harmlessly, is_backfill)
 
 
 async def copied_without_arrivals(site):
