@@ -37,12 +37,14 @@ class Flaw(Enum):
 
 
 def is_recent(engine: Engine, group: Group, progress: Progress) -> bool:
-    """Return whether a follower has all committed entries, or was caught up within `LAG_MAX_US`.
-    This is what "in sync" means for health reports, for deciding whether a broker can stop, and for
-    automatic replica balancing."""
+    """Return whether a follower has all committed entries, or was caught up within `LAG_MAX_US`
+    and since it last came back. This is what "in sync" means for health reports, for deciding
+    whether a broker can stop, and for automatic replica balancing."""
     if progress.state is not ProgressState.REPLICATE:
         return False
-    lately_us = max(0, engine.reactor.now_us() - LAG_MAX_US)
+    # What a follower had before it was away says nothing about whether it keeps up now.
+    back_us = engine.reachability.back_us(progress.replica) or 0
+    lately_us = max(back_us, engine.reactor.now_us() - LAG_MAX_US)
     was_complete = progress.caught_up_us >= lately_us and progress.match > 0
     return progress.match >= group.node.commit or was_complete
 

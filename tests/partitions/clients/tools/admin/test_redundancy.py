@@ -107,6 +107,30 @@ def test_in_sync_means_all_that_was_committed_within_the_bound(simulated, sync_u
     assert seen == verdicts
 
 
+def test_a_broker_that_returns_within_the_bound_must_first_catch_up(simulated):
+    """Otherwise a rolling restart would go on to the next broker."""
+    cluster, client = simulated, simulated.client()
+
+    async def story():
+        await client.create_topic("t", 1, 3)
+        await client.produce("t", 0, batch(-1, -1))
+        await cluster.sleep(10 * SECOND_US)
+        leader = cluster.leader("t", 0)
+        away = cluster.brokers[min({1, 2, 3} - {leader.node, cluster.controller().node})]
+        group, replica = cluster.replicas("t", 0)[leader.node].group_handle, away.replica
+        away.kill()
+        await cluster.sleep(SECOND_US // 10)
+        await client.produce("t", 0, batch(-1, -1))
+        away.start()
+        for _ in range(50_000):
+            if is_in_sync(leader.broker.engine, group, replica):
+                break
+            await cluster.sleep(100)
+        assert group.node.progress[replica].match >= group.node.commit
+
+    cluster.run(story())
+
+
 def test_with_a_broker_down_the_others_are_needed_and_it_is_not(quorate, simulated):
     simulated.run(simulated.client().create_topic("t", 2, 3))
     down, other = sorted({1, 2, 3} - {simulated.controller().node})
