@@ -253,7 +253,8 @@ def test_offsets_in_a_transaction(member: str, epoch: int, code: ErrorCode) -> N
     services, _ = coordinating(*consumer_group_records("new"))
     coordinate(services, transaction_record(OPEN))
     request = transaction_requests(28)[28]()
-    request.group_id, request.member_id, request.generation_id = "new", member, epoch
+    request.group_id, request.member_id = "new", member
+    request.generation_id_or_member_epoch = epoch
     ((answer,),) = (topic.partitions for topic in ask(services, 28, 3, request).topics)
     assert answer.error_code == code
 
