@@ -30,6 +30,10 @@ class CompilerHook(BuildHookInterface[Any]):
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         if version != "standard":  # an editable installation uses the checkout's build
+            build_data["force_include_editable"] = {
+                "packaging/site/editable.pth": "quorate.pth",
+                "packaging/site/quorate.start": "quorate.start",
+            }
             return
         self._folder = Path(tempfile.mkdtemp(prefix="quorate-compiled-"))
         if self._build("--if-possible", "--into", str(self._folder)):

@@ -83,6 +83,15 @@ def installed(tmp_path_factory, wheel):
     return folder
 
 
+def test_an_editable_installation_names_no_missing_folder(tmp_path):
+    """Python 3.15 would warn of it at every start."""
+    with zipfile.ZipFile(build(tmp_path, "editable")) as archive:
+        texts = [archive.read(name).decode() for name in archive.namelist() if ".pth" in name]
+    lines = [line for text in texts for line in text.splitlines()]
+    folders = [line for line in lines if not line.startswith(("#", "import "))]
+    assert folders and all(Path(tmp_path, each).is_dir() for each in folders)
+
+
 @pytest.fixture(scope="module", params=["wheel", "editable"])
 def python(request, tmp_path_factory):
     if request.param == "wheel":
