@@ -15,7 +15,8 @@ _INTRODUCTION = f"""\
 # Metrics and health
 
 A broker with `admin.listener` set (for example to `127.0.0.1:9644`; `quorate dev` sets it for every
-broker) serves GET requests there:
+broker) serves GET requests there. While a start opens replicas for more than 4 s, it closes these
+connections.
 
 - `/metrics`: Prometheus' text format 0.0.4; OpenMetrics 1.0 if the Accept header names it.
 - `/livez`: 200 while the broker's event loop and its engine run, 503 or no response otherwise.
