@@ -28,13 +28,13 @@ from tests.live.cluster import running
 from tests.live.waiting import wait_for
 from tests.releases import RELEASES, clients, reading, unpack
 from tests.releases.broker import PATIENCE_S, Broker
-from tests.releases.write_directories import batch, format_directory
+from tests.releases.write_directories import BACKFILLS, batch, format_directory
 from tests.soak import first
 
 pytestmark = pytest.mark.live
 
 LEVELS = {each.commit: each.level for each in RELEASES}
-LEVELS |= {"4a8d1fa": 2, "b50a729": 3, "d69a4ee": 5, "0aeb623": 6}
+LEVELS |= {"a54a50cd": 12, "4a8d1fa": 2, "b50a729": 3, "d69a4ee": 5, "0aeb623": 6}
 
 
 def known_to(former: Any, now: Any) -> Any:
@@ -64,6 +64,10 @@ def is_found_by_time(broker: Broker, topic: str) -> bool:
         == next(each[0] for each in records if each[1] >= timestamp)
         for _, timestamp, *_ in records[::5] + records[-1:]
     )
+
+
+def is_empty(broker: Broker, topic: str) -> bool:
+    return reading.offset_at(broker, topic, 0, -2) == reading.offset_at(broker, topic, 0, -1)
 
 
 def compact_again(broker: Broker) -> None:
@@ -113,7 +117,7 @@ def test_every_former_level_has_directories() -> None:
     assert set(LEVELS.values()) >= set(range(1, LEVEL_MAX))
 
 
-@pytest.mark.parametrize("commit", first(len(RELEASES), list(LEVELS)))
+@pytest.mark.parametrize("commit", first(len(RELEASES) + 1, list(LEVELS)))
 def test_a_broker_has_everything_before_and_after_the_upgrade(commit: str, tmp_path: Path) -> None:
     written = unpack(commit, tmp_path)
     broker = Broker(tmp_path / "broker", LEVELS[commit])
@@ -137,6 +141,9 @@ def test_a_broker_has_everything_before_and_after_the_upgrade(commit: str, tmp_p
             wait_for(lambda: len(arrived()["records"]) > 1, PATIENCE_S, "the record that waited")
             keys = [ast.literal_eval(each[2])[0] for each in arrived()["records"]]
             assert keys == [b"delivered", b"waits"]
+            if broker.level >= 12:
+                for topic in BACKFILLS:
+                    wait_for(partial(is_empty, broker, topic), PATIENCE_S, f"the expiry of {topic}")
 
 
 @pytest.mark.parametrize("commit", [commit for commit, level in LEVELS.items() if level >= 8])
