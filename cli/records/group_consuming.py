@@ -29,6 +29,8 @@ FETCHING = {"fetch.queue.backoff.ms": 10}
 """Shortens librdkafka's pause when its fetch queue is full, which is a whole second by default."""
 END_WAIT_S = 2.0
 """The shortest wait for a partition's end, which librdkafka only reports after a long poll."""
+HIDING_THE_END = ("enable.partition.eof", "fetch.wait.max.ms")
+"""An application's values of these settings could turn that report off, or delay it."""
 
 
 def consume_group(
@@ -37,6 +39,8 @@ def consume_group(
     """Print the records of the partitions that the group assigns. Raises Failed."""
     there = ReachabilityReporter(target.bootstrap)
     target = target.without("log_level")  # The reader learns of resets from the log.
+    if reader.until_end:
+        target = target.without(*HIDING_THE_END)
     logins = FailedLogins(lambda: clients.tls_refusal(target.renewed()))
     client = renewing.consumer(
         target, **FETCHING, **reader.settings(), error_cb=partial(_on_error, there, logins)

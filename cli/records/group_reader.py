@@ -94,7 +94,7 @@ class GroupReader:
         """The partitions in which records were deleted after this member had begun to read."""
         self._start = start
         self._left = count
-        self._until_end = until_end
+        self.until_end = until_end
         self._commits = commit
         self._assigned: set[TopicAndPartition] | None = None
         self._progress: defaultdict[TopicAndPartition, _Progress] = defaultdict(_Progress)
@@ -126,7 +126,7 @@ class GroupReader:
 
     def unread(self) -> set[TopicAndPartition]:
         """Return the assigned partitions in which a read with an end has not reached it."""
-        if not self._until_end or self._assigned is None:
+        if not self.until_end or self._assigned is None:
             return set()
         return self._assigned - {
             partition for partition, progress in self._progress.items() if progress.end is not None
@@ -236,7 +236,7 @@ class GroupReader:
     def _done(self) -> bool:
         if self._left == 0:
             return True
-        if not self._until_end or self._assigned is None or self.unread():
+        if not self.until_end or self._assigned is None or self.unread():
             return False
         if self._patience_ends is None and self._cut_short():
             # The records up to a high watermark may just be on their way, so poll once more.
@@ -246,7 +246,7 @@ class GroupReader:
 
     def held_back(self) -> dict[TopicAndPartition, int]:
         """Return the offsets from which a read with an end still lacks final records."""
-        if not self._until_end:
+        if not self.until_end:
             return {}
         ends = {}
         for partition, end in self._cut_short().items():

@@ -321,6 +321,14 @@ def test_a_reset_by_librdkafka_is_noticed(quorate, mock):
     assert f"the offsets 0 to {first - 1} are skipped" in result.err
 
 
+@pytest.mark.parametrize("setting", ["enable.partition.eof=false", "fetch.wait.max.ms=50000"])
+def test_no_client_setting_hides_the_end(quorate, mock, setting):
+    mock.create("quiet")
+    words = ("-g", setting, "-e", "--timeout-ms", "20000", "-X", setting)
+    result = quorate("consume", "quiet", "-b", mock.bootstrap, *words)
+    assert result.code == 0, result.err
+
+
 def test_going_idle_before_the_end_is_no_success(monkeypatch):
     def until_idle(events, **how):
         member = Member(events)
