@@ -22,6 +22,11 @@ class CompilerHook(BuildHookInterface[Any]):
     _folder: Path | None = None
 
     def _build(self, *options: str) -> int:
+        # pip only checks the version after this hook, and the script needs the newer syntax.
+        running = ".".join(map(str, sys.version_info[:3]))
+        if running not in self.metadata.core.python_constraint:
+            wanted = self.metadata.core.requires_python
+            sys.exit(f"quorate needs Python {wanted}, and {sys.executable} is {running}")
         script = os.path.join(self.root, "packaging", "compiler", "build.py")
         return subprocess.run([sys.executable, "-B", script, *options], check=False).returncode
 

@@ -16,6 +16,8 @@ import tomllib
 from pathlib import Path
 
 import pytest
+from hatchling.metadata.core import ProjectMetadata
+from hatchling.plugin.manager import PluginManager
 
 from raftlog import launcher
 from raftlog.launcher import compiled
@@ -280,6 +282,18 @@ def test_every_way_installs_the_same_compiler():
     assert (
         f'MYPY_RELEASE: Final = "{release}"' in (ROOT / "packaging/compiler/build.py").read_text()
     )
+
+
+def test_an_older_python_is_named_before_it_meets_newer_syntax(monkeypatch, tmp_path):
+    source = ROOT / "packaging/compiler/hook.py"
+    ast.parse(source.read_text(), feature_version=(3, 10))
+    metadata = ProjectMetadata(str(ROOT), PluginManager())
+    hook = runpy.run_path(str(source))["CompilerHook"](
+        str(ROOT), {}, None, metadata, str(tmp_path), "wheel"
+    )
+    monkeypatch.setattr(sys, "version_info", (3, 11, 7, "final", 0))
+    with pytest.raises(SystemExit, match=r"needs Python >=3\.\d+, and .* is 3\.11\.7"):
+        hook.dependencies()
 
 
 @pytest.mark.guard
