@@ -91,6 +91,11 @@ class Metrics:
         """Return whether the address of any admin port is known."""
         return bool(self._given or self._named)
 
+    def total_by_names(self, kind: str, wanted: Callable[[str, str], bool]) -> list[float | None]:
+        """Return the history's `total` of the series that are chosen by the names of topics or
+        groups. It is unknown if the ports hide those names."""
+        return [None if self.has_pseudonyms else each for each in self.history.total(kind, wanted)]
+
     async def find_ports(
         self, client: Client, cluster_id: str | None, brokers: Mapping[int, Address]
     ) -> None:

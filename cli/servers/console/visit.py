@@ -211,7 +211,8 @@ class Visit:
             return name in groups and own in topics and topic in (None, own)
 
         if group is None:
-            return self.plot("Lag", "records", {"all groups": past.total(history.LAG, is_wanted)})
+            total = self.site.metrics.total_by_names(history.LAG, is_wanted)
+            return self.plot("Lag", "records", {"all groups": total})
         lag = past.of_owner(history.LAG, group, partial(is_wanted, group))
         note = "The metrics have no lag of this group now." if lag and lag[-1] is None else ""
         return self.plot("Lag", "records", {"lag": lag}, note)

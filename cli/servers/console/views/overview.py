@@ -113,9 +113,10 @@ async def _disks(client: Client, up: dict[int, Address]) -> dict[int, dict[str, 
 async def _plots(visit: Visit, sees_all: bool) -> list[Plot]:
     lag, past = await visit.lag_plot(), visit.site.metrics.history
     topics = {""} if sees_all else await visit.topics()
+    sum_up = past.total if sees_all else visit.site.metrics.total_by_names
 
     def total(kind: str) -> list[float | None]:
-        return past.total(kind, lambda _, topic: topic in topics)
+        return sum_up(kind, lambda _, topic: topic in topics)
 
     flow = {"in": total(history.IN), "out": total(history.OUT)}
     found = [visit.plot("Throughput", plots.BYTES_PER_SECOND, flow), lag]

@@ -256,9 +256,7 @@ async def _page_of_partitions(
 
 def _plots(visit: Visit, topic: str) -> list[Plot]:
     def own(kind: str) -> list[float | None]:
-        metrics = visit.site.metrics
-        values = metrics.history.total(kind, lambda _, name: name == topic)
-        return [None if metrics.has_pseudonyms else each for each in values]
+        return visit.site.metrics.total_by_names(kind, lambda _, name: name == topic)
 
     flow = {"in": own(history.IN), "out": own(history.OUT)}
     return [

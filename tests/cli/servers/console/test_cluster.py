@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 
 import pytest
 import trio
@@ -11,8 +12,10 @@ from cli.servers.console import health
 from cli.servers.console.cache import FRESH_S
 from cli.servers.console.metrics import WATCHED_S
 from metadata.cluster.acls import AclOperation, AclResourceType
+from partitions.broker.ops.names import Pseudonyms
 from partitions.clients.kafka import ClientError, TopicPartition, configs, offsets, topics
 from partitions.clients.kafka.configs import ConfigOwnerType
+from tests.cli.servers.console import kit
 from tests.cli.servers.console.kit import allow, produce
 
 
@@ -138,6 +141,25 @@ async def test_users_see_the_metrics_of_their_own_topics_and_groups(secure) -> N
     await allow(client, "nobody", AclOperation.DESCRIBE, AclResourceType.CLUSTER, "kafka-cluster")
     await allow(client, "nobody", AclOperation.DESCRIBE, AclResourceType.TOPIC, "*")
     assert latest(await tabs["nobody"].data("/"), "Lag")["all groups"] == 0, "listed, not described"
+
+
+async def test_figures_that_pseudonyms_hide_are_not_plotted_as_zero(secure, monkeypatch) -> None:
+    monkeypatch.setattr(kit, "scrape", partial(kit.scrape, pseudonyms=Pseudonyms(b"key")))
+    client, admin, alice = secure.client, secure, secure.another()
+    await topics.create(client, "mine", 1, 1)
+    await produce(client, "mine", 1)
+    await offsets.commit(client, "hers", {TopicPartition("mine", 0): 1})
+    await allow(client, "alice", AclOperation.DESCRIBE, AclResourceType.TOPIC, "mine")
+    await admin.log_in("admin")
+    await alice.log_in("alice")
+    await admin.get("/")
+    await produce(client, "mine", 10)
+    await secure.wait(WATCHED_S)
+
+    page = await admin.data("/")
+    assert latest(page, "Lag")["all groups"] is None
+    assert latest(page, "Throughput")["in"], "the brokers' totals need no names"
+    assert latest(await alice.data("/"), "Throughput")["in"] is None
 
 
 async def test_only_dev_has_buttons(secure) -> None:
