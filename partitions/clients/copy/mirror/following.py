@@ -533,6 +533,8 @@ class Mirror(Copier):
         self._idle: CopyCycle | None = None
         """The last cycle, if it had nothing to do, and nothing has changed since."""
         self._rests_until_s = 0.0
+        self._idle_cycles = 0
+        """How many whole cycles in a row have had nothing to do, without a rest between them."""
 
     async def _next_cycle(self) -> CopyCycle:
         """Run a cycle, unless it would find the same as the last, and again have nothing to do."""
@@ -546,6 +548,7 @@ class Mirror(Copier):
             if self.progress.current_ms == idle.description.taken_ms:
                 self.progress.current_ms = now_ms
             self.progress.cycles += 1
+            self._idle_cycles = 0
             self._idle = idle._replace(description=replace(idle.description, taken_ms=now_ms))
             return self._idle
         done = await self.cycle()
@@ -555,6 +558,7 @@ class Mirror(Copier):
             kept_s = [ms / 1000 for t in done.description.topics if (ms := t.tombstones_ms)]
             rest_s = min([REST_S, *[each / 10 for each in kept_s]])
             self._idle, self._rests_until_s = done, now_s + rest_s
+        self._idle_cycles = self._idle_cycles + 1 if self._idle else 0
         return done
 
     def _was_idle(self, done: CopyCycle) -> bool:
@@ -567,9 +571,13 @@ class Mirror(Copier):
 
     async def _pause(self, seconds: float) -> None:
         """Wait for the next cycle. An idle mirror also checks halfway, which makes up for the time
-        from a check that finds a change until a cycle has read it."""
+        from a check that finds a change until a cycle has read it.
+
+        It does not while the checks keep finding changes that bring nothing to copy, such as the
+        records of a stopped topic. That would double the cycles.
+        """
         until_s = self._network.now_s() + seconds
-        if self._idle and until_s < self._rests_until_s:
+        if self._idle and self._idle_cycles <= 1 and until_s < self._rests_until_s:
             await self._network.sleep(seconds / 2)
             if not await self._quiet.has_same_data(self._idle.description):
                 self._idle = None

@@ -15,7 +15,7 @@ from tests.mutants import caught
 from tests.partitions.clients.copy.acls import create, delete
 from tests.partitions.clients.copy.kit import Site, committed, pause, values
 from tests.partitions.clients.copy.pair import PLACE
-from tests.partitions.clients.copy.stories import ACLS_ON
+from tests.partitions.clients.copy.stories import ACLS_ON, transaction
 
 EVE = AclBinding(2, "t", 3, "User:eve", "*", 3, 3)
 
@@ -172,6 +172,22 @@ def test_a_source_without_fetch_sessions_is_watched_too():
     site = Idle(**{"max.incremental.fetch.session.cache.slots": "0"})
     assert site.rests()
     site.run(record(site))
+
+
+def test_records_that_cannot_be_copied_cause_no_further_cycles():
+    site = Idle()
+
+    async def write_behind_a_transaction():
+        producer = site.source.transactional_producer("p")
+        await producer.start()
+        await transaction(site, producer, b"open", commits=None)
+        count = len(site.cycles)
+        for _ in range(30):
+            await site.write("t", b"held back")
+            await pause(site.old, 0.2)
+        assert len(site.cycles) - count <= 8
+
+    site.run(write_behind_a_transaction())
 
 
 def test_a_rest_is_short_beside_the_life_of_tombstones():
