@@ -4,9 +4,8 @@ each cycle."""
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
-from math import inf
 
 from msgspec.structs import replace
 
@@ -41,6 +40,9 @@ from partitions.clients.copy.model import (
 from partitions.clients.copy.phases import Phase
 from partitions.protocol.records import imported, split_batches
 
+EstimateBytes = Callable[[Collection[SourcePartition]], Awaitable[dict[SourcePartition, float]]]
+"""Asks the source how many bytes it has of these partitions."""
+
 
 class BackupTarget:
     """Writes a cluster's records and metadata to a backup, as the copier's `CopyTarget`.
@@ -70,6 +72,7 @@ class BackupTarget:
         self.gaps: list[CopyFault] = []
         """The gaps that retention may have left before this process's recovery points. The caller
         removes those that it has reported."""
+        self.estimate_bytes: EstimateBytes | None = None
         self._spans: Mapping[SourcePartition, OffsetSpan | None] = {}
         self._bytes = Counter[SourcePartition]()
         """What was stored of each partition since the last recovery point."""
@@ -315,8 +318,8 @@ class BackupTarget:
         base = cycles.key, cycles.point
         point = make_point(description, positions, faults, base, cycles.decided, self._other_bases)
         point = with_first_ends(point, self._first_ends)
-        now_ms = self._repository.network.wall_ms()
-        gaps = [*retention_gaps(cycles.point, point, now_ms, self._size_of)] if cycles.point else []
+        last, now_ms = cycles.point, self._repository.network.wall_ms()
+        gaps = await retention_gaps(last, point, now_ms, self._sizes_of) if last else []
         await cycles.publish(
             replace(
                 point,
@@ -330,13 +333,19 @@ class BackupTarget:
         self.gaps += gaps
         self._bytes.clear()
 
-    def _size_of(self, partition: SourcePartition, copied: OffsetSpan) -> float:
-        """Return the bytes of a copy that has just skipped ahead. They are infinite if the copy
-        does not show how much the source has: it is unfinished, or was overtaken entirely."""
-        described = self._spans.get(partition)
-        if described is None or described.start == described.end:
-            return self._bytes[partition]
-        return self._bytes[partition] if copied.start < described.end <= copied.end else inf
+    async def _sizes_of(
+        self, copies: Mapping[SourcePartition, OffsetSpan]
+    ) -> dict[SourcePartition, float]:
+        """Return the bytes that the source has of partitions whose copies have just skipped ahead.
+        The source is asked about a copy that is unfinished, or was overtaken entirely."""
+        sizes: dict[SourcePartition, float] = {}
+        for partition, copied in copies.items():
+            span = self._spans.get(partition)
+            if span is None or span.start == span.end or copied.start < span.end <= copied.end:
+                sizes[partition] = self._bytes[partition]
+        if self.estimate_bytes and (unknown := [each for each in copies if each not in sizes]):
+            sizes |= await self.estimate_bytes(unknown)
+        return sizes
 
 
 def _with_sane_time(position: CopyPosition, now_ms: int) -> CopyPosition:

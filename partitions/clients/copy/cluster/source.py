@@ -9,6 +9,7 @@ the leader epochs.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
@@ -54,9 +55,11 @@ from partitions.clients.kafka import (
     TopicPartition,
     by_topic,
     offsets,
+    results,
 )
 from partitions.clients.kafka.pipeline import IN_FLIGHT_MAX
 from partitions.clients.kafka.read_ends import await_final_records, begin_with_final_records
+from partitions.clients.kafka.records import fetch_all
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode, KafkaError
 from partitions.protocol.records import parse_header, split_batches, whole
@@ -197,6 +200,31 @@ class ClusterSource:
     async def hidden(self, names: Collection[str]) -> list[str]:
         """Return the wanted topics among `names` that this user may not describe."""
         return await hidden(self._client, filter(self._wanted, names))
+
+    async def estimate_bytes(
+        self, wanted: Collection[SourcePartition]
+    ) -> dict[SourcePartition, float]:
+        """Return about how many bytes each partition has now, judging by its first batches. Those
+        that cannot be read are left out."""
+        client, found = self._client, dict[SourcePartition, float]()
+
+        async def estimate(each: SourcePartition) -> None:
+            partition = self._partition(each)
+            with suppress(ClientError, KafkaError):
+                starts = await offsets.list_offsets(client, {partition: offsets.EARLIEST})
+                start = results(starts)[partition].offset
+                parts = await fetch_all(client, {partition: start}, CHECK_BYTES, committed=False)
+                part = results(parts)[partition]
+                headers = [header for header, _ in split_batches(whole(part.records or b""))]
+                if headers:
+                    read = headers[-1].next_offset - start
+                    size = sum([header.size for header in headers])
+                    found[each] = size * (part.high_watermark - start) / max(1, read)
+                elif part.high_watermark == start:
+                    found[each] = 0
+
+        await for_each(client, wanted, estimate, at_once=CHECKS_AT_ONCE)
+        return found
 
     async def read(
         self, wanted: Mapping[SourcePartition, WantedRange], bytes_max: int

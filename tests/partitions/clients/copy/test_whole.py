@@ -94,6 +94,33 @@ def test_a_full_backup_notices_a_gap_too():
     tell(consumed_gap, {"retention.ms": "5000"}, True, True)
 
 
+@pytest.mark.parametrize(("limit", "is_loss"), [("1000", True), ("100000", False)])
+def test_a_deletion_that_overtakes_the_copy_is_judged_by_what_the_source_keeps(limit, is_loss):
+    """Kafka Streams purges all that the backup has described, before any of it is read."""
+
+    async def story(site):
+        await site.check_retention_every(3_600_000)
+        await site.topic("t", 1, {"retention.ms": "-1", "retention.bytes": limit})
+        await site.backup()
+        await site.write("t", b"described")
+        writer = site.process().backup()
+        describe = writer._describe
+
+        async def describe_and_purge():
+            description = await describe()
+            await site.write("t", b"later")
+            await offsets.commit(site.old, "g", {TopicPartition("t", 0): 2})
+            await site.old.delete_records("t", 0, 2)
+            await site.write("t", bytes(1000))
+            return description
+
+        writer._describe = describe_and_purge
+        assert (await writer.cycle()).faults == []
+        assert len(writer.target.gaps) == is_loss
+
+    tell(story)
+
+
 # --- permissions
 
 
