@@ -36,12 +36,12 @@ _MAY_NOT_ASK: Final = (
     "cluster"
 )
 _SOURCE_ADVICE: Final = (
-    "give its address with --store, which also uses QUORATE_META_CACERT and QUORATE_META_USER, or "
-    "leave it out with --no-store"
+    "give its address with --store, which also uses QUORATE_META_SECRET, QUORATE_META_CACERT and "
+    "QUORATE_META_USER, or leave it out with --no-store"
 )
 _ADVICE: Final = (
-    "--store gives its address, QUORATE_META_CACERT and QUORATE_META_USER its TLS and "
-    "credentials, and --no-store leaves it out"
+    "--store gives its address, QUORATE_META_SECRET its secret, QUORATE_META_CACERT and "
+    "QUORATE_META_USER its TLS and credentials, and --no-store leaves it out"
 )
 
 
