@@ -22,7 +22,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
-from itertools import islice, takewhile
+from itertools import chain, islice, takewhile
 from typing import Final, NamedTuple
 
 from metadata.input.dates import iso
@@ -332,6 +332,10 @@ class _Prune:
         """Return `index`, or a lower one if the users, the ACLs or the key-value store would
         otherwise lose their last copy, although the cluster may still have them."""
         if index == first:
+            return index
+        # The old points are usually few, and have nothing that the newest one leaves out.
+        old = (points[at].key for at in range(index - 1, first - 1, -1))
+        if not await last_copies(self._repository, chain([points[-1].key], old)):
             return index
         newest_first = (points[at].key for at in range(len(points) - 1, first - 1, -1))
         found = await last_copies(self._repository, newest_first)

@@ -201,6 +201,19 @@ def test_the_last_copy_of_the_users_is_only_pruned_on_request():
     tell(users_left_out)
 
 
+def test_a_prune_reads_the_kept_points_once_if_the_users_were_never_saved():
+    async def story(site):
+        credential = users.Credential("a", 1, 4096, *[bytes(32)] * 3)
+        await users.import_credentials(site.old, [credential])
+        for _ in range(20):
+            await site.backup()
+        site.bucket.requests.clear()
+        assert (await prune(site, keep=19)).points == 1
+        assert 20 <= site.bucket.requests["get"] < 30
+
+    tell(story)
+
+
 def test_the_last_copy_of_the_acls_stays():
     async def story(site):
         await allow(site, "alice", "t")
