@@ -230,7 +230,7 @@ class LazyGroup(click.Group):
     epilog="Exit codes: 0 done, 1 failed, 2 wrong arguments, 3 cluster unreachable, "
     "4 no response in time, 5 precondition on this machine not met (port taken, wrong directory), "
     "6 a part of the cluster is unavailable (cluster health), "
-    "7 done, but not all is as it was (backup restore, mirror status, mirror promote).",
+    "7 the result lacks something that was asked for, or differs from its source.",
 )
 @click.option(
     "--version",
