@@ -40,6 +40,16 @@ def is_late(timestamp_ms: int, now_ms: int, retention_ms: int) -> bool:
     return timestamp_ms < max(0, now_ms - min(ahead_ms(retention_ms), CURRENT_MS_MAX))
 
 
+def plausible_arrival(file: BatchFile) -> int:
+    """Return the file's `arrived_ms`, but no time long after its last write.
+
+    All later files inherit an entry's time. So a leader whose clock was once years ahead would
+    otherwise stop retention for as long.
+    """
+    arrived_ms = file.arrived_ms
+    return arrived_ms if arrived_ms < 0 else min(arrived_ms, file.written_ms() + AHEAD_MS_MAX)
+
+
 def saved_arrivals(files: Sequence[BatchFile]) -> Arrivals:
     """Return what `log.snapshot` must have of the compacted files and the first segment."""
     return tuple([(each.base, each.arrival_at_base) for each in files if each.arrival_at_base >= 0])

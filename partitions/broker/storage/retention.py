@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 
+from partitions.broker.storage.arrivals import AHEAD_MS_MAX, plausible_arrival
 from partitions.broker.storage.remote.segments import RemoteSegment
 from partitions.broker.storage.remote.tier import Tier
 from partitions.broker.storage.segment import BatchFile
@@ -86,14 +87,16 @@ def tiered_retention_target(
 def _too_old(segment: BatchFile, config: LogConfig, now_ms: int, by_last_write: bool) -> bool:
     if config.retention_ms < 0:
         return False
-    return is_expired(config, _local_ms(segment, config), now_ms) or (
+    return is_expired(config, _local_ms(segment, config, now_ms), now_ms) or (
         by_last_write and is_expired(config, segment.written_ms(), now_ms)
     )
 
 
-def _local_ms(file: BatchFile, config: LogConfig) -> int:
+def _local_ms(file: BatchFile, config: LogConfig, now_ms: int) -> int:
     """Return the time from which a local file's age counts."""
     arrived_ms = file.arrived_ms
+    if arrived_ms > now_ms + 2 * AHEAD_MS_MAX:  # Some clock is wrong, or was.
+        arrived_ms = plausible_arrival(file)
     if arrived_ms >= 0 > file.max_timestamp and not file.unchecked_bytes:
         return arrived_ms  # A move or a compaction would renew the time of the last write.
     return max(file.latest_ms(), arrived_ms) if config.by_arrival else file.latest_ms()

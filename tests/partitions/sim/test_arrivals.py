@@ -151,6 +151,20 @@ def test_records_from_before_the_upgrade_expire_as_they_would_have(monkeypatch):
     assert topic.starts_at(RETENTION_S + 4) == {2}
 
 
+@pytest.mark.parametrize("age_ms", [0, 60_000], ids=["current", "old"])
+def test_a_clock_that_was_fast_does_not_stop_retention(age_ms):
+    topic = Topic(nodes=1, segment_bytes=1024)
+    process = topic.cluster.leader("t", 0).process
+    process.wall_skew_ms = 365 * 86_400_000
+    topic.produce(age_ms=0, size=800)
+    process.wall_skew_ms = 0
+    topic.starts_at(10)
+    topic.produce(age_ms=age_ms, size=800)
+    assert topic.starts_at(RETENTION_S - 0.1) == {0}
+    assert topic.starts_at(RETENTION_S + 9.9) <= {0, 1}
+    assert topic.starts_at(RETENTION_S + 12 + arrivals.AHEAD_MS_MAX / 1000) == {2}
+
+
 def backfill(policy, event):
     return lambda: test_a_backfill_stays_for_the_retention_and_no_longer(policy, event, 1000)
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from itertools import chain
 
 from partitions.broker.storage import reading, retention
+from partitions.broker.storage.arrivals import plausible_arrival
 from partitions.broker.storage.log.partition_log import ABORTED_PER_TURN, PartitionLog
 from partitions.broker.storage.remote.objects import SegmentUpload
 from partitions.broker.storage.remote.segments import RemoteSegment
@@ -91,7 +92,7 @@ class UploadPlanner:
         first = (reading.epoch_at(epochs, base)[0], base)
         own = (first, *[epoch for epoch in epochs if base < epoch[1] < scan.end])
         aborted, rest = tuple(scan.found), tuple(further)
-        arrived_ms = log.file_at(scan.end - 1).arrived_ms
+        arrived_ms = plausible_arrival(log.file_at(scan.end - 1))
         return SegmentUpload(
             file.log_path, position, size, base, scan.end, has_gaps, own, aborted, rest, arrived_ms
         )

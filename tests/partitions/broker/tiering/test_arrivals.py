@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from metadata.cluster.settings.tiering import RESTORE_FROM, RESTORE_OFFSETS
+from partitions.broker.storage.arrivals import AHEAD_MS_MAX
 from partitions.broker.storage.log.uploads import UploadPlanner
 from partitions.broker.tiering.restore import TieredRestore
 from partitions.protocol.records import Record, build_batch
@@ -42,11 +43,29 @@ def test_uploads_and_their_restored_copies_stay_for_the_retention():
     rig.run(story())
 
 
+def test_an_upload_does_not_keep_the_time_of_a_clock_that_was_fast():
+    rig = Rig(log_retention_check_interval_ms="500")
+
+    async def story():
+        await rig.create(SETTINGS)
+        process = rig.cluster.leader(TOPIC, 0).process
+        batch = bytes(build_batch([Record(value=bytes(1000))], base_timestamp=1000))
+        for skew_ms in (365 * 86_400_000, 0, 0):
+            process.wall_skew_ms = skew_ms
+            await rig.client.produce(TOPIC, 0, batch)
+        await rig.cluster.sleep(10 * US)
+        assert (rig.leader.log_start_offset, rig.leader.local_start_offset) == (0, 3)
+        await rig.cluster.sleep(15 * US + AHEAD_MS_MAX * 1000)
+        assert rig.leader.log_start_offset == 3
+
+    rig.run(story())
+
+
 @pytest.mark.guard
 @pytest.mark.parametrize(
     "function, right, wrong",
     [
-        (UploadPlanner._upload_of, "log.file_at(scan.end - 1).arrived_ms", "-1"),
+        (UploadPlanner._upload_of, "plausible_arrival(log.file_at(scan.end - 1))", "-1"),
         (TieredRestore.copy_next, "self._wall_ms()", "-1"),
     ],
 )
