@@ -13,6 +13,7 @@ from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import BrokerRegistered
 from metadata.cluster.settings.brokers import DEFAULT_REPLICATION_FACTOR
 from metadata.cluster.settings.effective import BrokerLayers, broker_value
+from metadata.cluster.settings.workers import ID_DISTANCE
 from raftlog.addresses import split
 from raftlog.types import ReplicaId
 
@@ -29,7 +30,17 @@ def default_factor(image: MetadataImage, broker: BrokerLayers) -> int:
     factor = broker_value(DEFAULT_REPLICATION_FACTOR, broker)
     assert isinstance(factor, int)
     is_set = any(DEFAULT_REPLICATION_FACTOR in layer for layer in broker)
-    return factor if is_set or len({*image.brokers, *image.voters}) >= factor else 1
+    return factor if is_set or _cluster_size(image) >= factor else 1
+
+
+def _cluster_size(image: MetadataImage) -> int:
+    """Count the brokers and the voters. The workers of one broker (`broker.workers`) count once,
+    because they share its disk."""
+    registered = {
+        (broker.registration.peer_host, node % ID_DISTANCE)
+        for node, broker in image.brokers.items()
+    }
+    return len(registered) + len({*image.voters} - image.brokers.keys())
 
 
 def register_absent(

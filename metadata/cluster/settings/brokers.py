@@ -581,7 +581,8 @@ TOPICS_LIVES: tuple[ConfigDef, ...] = (
         DEFAULT_REPLICATION_FACTOR,
         int32(3, low=1, high=7),
         "Default number of replicas of new topics. Unless it is set, it is 1 in a cluster of fewer "
-        "than three brokers. Those that are down count, as do voters that have not started yet.",
+        "than three brokers. Those that are down count, as do voters that have not started yet. "
+        "The workers of one broker (`broker.workers`) count once.",
         dynamic=True,
         kafka_note="1 in Kafka. At most 7, so that the largest topic fits in one metadata entry.",
     ),
