@@ -111,6 +111,7 @@ class GroupCoordinator(PartitionCoordinator):
         id_of: Callable[[str], bytes | None],
         topic: Callable[[str], Topic | None],
         is_being_filled: Callable[[str], bool],
+        idle_on_broker: Callable[[], list[IdleOffsets]],
     ) -> None:
         self._committed = CommittedGroups()
         super().__init__(replica, reactor, records, self._committed.apply, later)
@@ -148,6 +149,7 @@ class GroupCoordinator(PartitionCoordinator):
         self._epoch_times = EpochTimes()
         self._first_sizes = FirstSizes(self._committed, self._appender, topic)
         self._idle = IdleOffsets()
+        self._idle_on_broker = idle_on_broker
         self._found_idle = IdleOffsets()
         """The result of the search that is under way, or else `_idle`."""
 
@@ -677,6 +679,10 @@ class GroupCoordinator(PartitionCoordinator):
 
     # --- idle offsets
 
+    @property
+    def idle(self) -> IdleOffsets:
+        return self._idle
+
     @only_reads
     def idle_offsets(self, group_id: str) -> Mapping[TopicPartition, CommittedOffset]:
         """Return the offsets that were idle at the last check. Some may be replaced by now."""
@@ -694,8 +700,9 @@ class GroupCoordinator(PartitionCoordinator):
             self._found_idle = idle = IdleOffsets()
             yield from self._for_each(self._committed.groups, partial(self._find_idle, idle))
             self._idle = idle
-            groups = len(self._committed.groups) - int(FULL * GROUPS_MAX)
-            size = self._committed.live_bytes - int(FULL * LIVE_BYTES_MAX / 2)
+            groups, size = idle.excess(self._idle_on_broker())
+            groups = max(groups, len(self._committed.groups) - int(FULL * GROUPS_MAX))
+            size = max(size, self._committed.live_bytes - int(FULL * LIVE_BYTES_MAX / 2))
             chosen: list[str] = []
             for some in slices(idle.to_free(groups, size), SLICE_GROUPS):
                 chosen += some

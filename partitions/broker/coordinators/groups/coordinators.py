@@ -81,6 +81,7 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
             self._id_of,
             self._topic,
             self._is_being_filled,
+            lambda: [each.idle for each in self._coordinators.values()],
         )
         coordinator.on_loaded = partial(self._loaded, coordinator)
         return coordinator

@@ -7,7 +7,7 @@ metrics.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from heapq import heappop, heappush
 from typing import NamedTuple
 
@@ -15,6 +15,10 @@ from partitions.broker.coordinators.groups.offsets import TopicPartition
 from partitions.broker.coordinators.groups.records import CommittedOffset, OffsetKey, size_of_offset
 
 IDLE_MS = 7 * 24 * 3600 * 1000
+BROKER_GROUPS_MAX = 50_000
+BROKER_BYTES_MAX = 32 * 1024 * 1024
+"""All coordinators of a broker together keep this many idle groups, and this many bytes of idle
+offsets' records. In memory, those take about seven times as much."""
 
 
 class IdleGroup(NamedTuple):
@@ -57,6 +61,16 @@ class IdleOffsets:
             self.whole_groups -= group.is_whole
             self.size_bytes -= group.size_bytes
 
+    def excess(self, on_broker: Sequence[IdleOffsets]) -> tuple[int, int]:
+        """Return the groups and bytes that this coordinator must free to keep its broker's limits.
+        `on_broker` has the idle offsets of all coordinators there, including these."""
+        groups = [each.whole_groups for each in on_broker]
+        sizes = [each.size_bytes for each in on_broker]
+        return (
+            _excess(self.whole_groups, groups, BROKER_GROUPS_MAX),
+            _excess(self.size_bytes, sizes, BROKER_BYTES_MAX),
+        )
+
     def to_free(self, groups: int, size_bytes: int) -> Iterator[str]:
         """Yield the groups whose idle offsets must go to free so many groups and bytes, the longest
         idle first."""
@@ -67,3 +81,8 @@ class IdleOffsets:
                 groups -= group.is_whole
                 size_bytes -= group.size_bytes
                 yield group_id
+
+
+def _excess(own: int, amounts: Sequence[int], limit: int) -> int:
+    """Return how much of `own` must go. It may exceed an equal share while the sum fits."""
+    return min(sum(amounts) - limit, own - limit // max(1, len(amounts)))

@@ -5,10 +5,11 @@ from __future__ import annotations
 import pytest
 
 from jepsen.mutants import MUTANTS
-from partitions.broker.coordinators.groups import coordinator
+from partitions.broker.coordinators.groups import coordinator, idle_offsets
 from partitions.broker.coordinators.groups.offsets import OffsetCommitter
 from partitions.broker.coordinators.groups.records import CommittedOffset
 from partitions.broker.coordinators.groups.settings import CoordinatorSettings
+from partitions.broker.coordinators.runtime.coordinator import CoordinatorState
 from partitions.broker.ops.groups import _offsets_of
 from partitions.protocol.errors import ErrorCode
 from tests.partitions.broker.api.groupkit import (
@@ -24,18 +25,23 @@ from tests.partitions.broker.api.groupkit import (
 DAY_US = 24 * 3600 * 1_000_000
 
 
-def keeping(*records):
-    services, _ = coordinating(*records)
+def keeping(*records, partitions=1):
+    services, _ = coordinating(*records, partitions=partitions)
     services.group_settings = CoordinatorSettings(retention_ms=None, reads_added_partitions=True)
     for caught_up in services.catching_up:
         caught_up(True)
     return services
 
 
+def coordinators(services):
+    return services.groups.by_state()[CoordinatorState.ACTIVE]
+
+
 def pass_days(services, days):
     services.reactor.advance(days * DAY_US)
     go_on(services)
-    services.groups.at(0).expire()
+    for each in coordinators(services):
+        each.expire()
     go_on(services)
     go_on(services)
 
@@ -46,7 +52,8 @@ def commit(services, groups):
     offsets = {("t", 0): offset._replace(topic_id=services.topics["t"].topic_id)}
     errors = []
     for group in groups:
-        if error := services.groups.at(0).commit(group, OffsetCommitter(), offsets, errors.append):
+        own = services.groups.find(group)
+        if error := own.commit(group, OffsetCommitter(), offsets, errors.append):
             errors.append(error)
     go_on(services)
     assert len(errors) == len(groups)
@@ -94,6 +101,24 @@ def test_the_longest_idle_go_first_and_none_within_a_week(limit, value, monkeypa
     assert sorted(services.groups.at(0).ids()) == list("abcde")
     pass_days(services, 30)
     assert sorted(services.groups.at(0).ids()) == list("ace")
+
+
+@pytest.mark.parametrize(
+    ("limit", "value"), [("BROKER_GROUPS_MAX", 4), ("BROKER_BYTES_MAX", 4 * 94)]
+)
+@pytest.mark.parametrize(
+    ("groups", "left"), [("abcdefgh", "efgh"), ("aceg", "aceg"), ("bacegi", "begi")]
+)
+def test_the_coordinators_of_a_broker_share_a_limit(limit, value, groups, left, monkeypatch):
+    """Successive letters belong to different coordinators."""
+    monkeypatch.setattr(idle_offsets, limit, value)
+    services = keeping(partitions=2)
+    for group in groups:
+        commit(services, [group])
+        pass_days(services, 1)
+    pass_days(services, 30)
+    pass_days(services, 0)
+    assert sorted(group for each in coordinators(services) for group in each.ids()) == list(left)
 
 
 def test_idle_groups_cause_no_refusal_in_a_burst(monkeypatch):
