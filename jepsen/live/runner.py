@@ -202,6 +202,8 @@ class LiveRun(RunContext):
         slow."""
         self._written_ns = 0
         """When the last write succeeded."""
+        self._healed_ns = 0
+        """When the last heal ended."""
         self._burst_until_ns = 0
         self._is_injecting = False
         self._cut_off: set[int] = set()
@@ -266,8 +268,12 @@ class LiveRun(RunContext):
             watch(self.progress)
 
     def _found(self, anomalies: Mapping[str, int]) -> None:
+        if self._plan.faults and self.now_ns() < self._healed_ns + self.recovery_s * 1e9:
+            # The system may only be slow to recover.
+            anomalies = {name: number for name, number in anomalies.items() if name != "stuck"}
         self.progress.anomalies = anomalies
-        if self._plan.fail_fast and self.progress.phase == BEFORE_HEAL:  # let the last reads finish
+        may_stop = self.progress.phase == BEFORE_HEAL  # let the last reads finish
+        if anomalies and self._plan.fail_fast and may_stop:
             self._enough.cancel()
 
     async def run(self) -> None:
@@ -619,6 +625,7 @@ class LiveRun(RunContext):
                 self._was_working = self._working.is_set()
             else:
                 self._working = trio.Event()
+                self._healed_ns = self.now_ns()
             self._cut_off = set()
             self._not_tried.heal_began()
         elif whom is not None:

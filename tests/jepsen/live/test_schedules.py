@@ -7,6 +7,7 @@ from contextlib import ExitStack
 from itertools import pairwise
 from random import Random
 from subprocess import PIPE, Popen
+from unittest.mock import Mock
 
 import pytest
 import trio
@@ -21,7 +22,7 @@ from jepsen.faults import inconclusive
 from jepsen.faults.evidence import Evidence
 from jepsen.faults.network import between
 from jepsen.faults.schedule import FaultSet
-from jepsen.histories.operation import NEMESIS
+from jepsen.histories.operation import HEAL, NEMESIS
 from jepsen.links.kinds import KINDS
 from jepsen.links.links import CLIENT as CLIENT_NODE
 from jepsen.links.links import Links
@@ -385,6 +386,26 @@ def test_clients_wait_for_the_start_timeout_after_the_last_heal(typed_s, waits_s
 def test_clients_wait_for_no_start_in_a_run_without_faults():
     run = LiveRun(LivePlan([], None, 1), MemorySystem(), RegisterWorkload(), [].append)
     assert run.recovery_s == 40
+
+
+@pytest.mark.parametrize(
+    ("faults", "since_heal_s", "anomaly", "stops"),
+    [
+        (["kill"], 59, "stuck", False),
+        (["kill"], 61, "stuck", True),
+        (["kill"], 1, "lost", True),
+        ([], 21, "stuck", True),
+    ],
+)
+def test_a_run_that_fails_fast_lets_a_slow_system_recover(faults, since_heal_s, anomaly, stops):
+    plan = LivePlan(faults, None, 1, fail_fast=True)
+    run = LiveRun(plan, MemorySystem(), RegisterWorkload(), [].append)
+    run.now_ns = lambda: 0
+    run._done_to_nodes(HEAL, "all")
+    run.now_ns = lambda: since_heal_s * 10**9
+    run._enough = Mock()
+    run._found({anomaly: 1})
+    assert run._enough.cancel.called == (anomaly in run.progress.anomalies) == stops
 
 
 def test_the_figures_name_the_faults_that_ran_and_the_others():
