@@ -119,6 +119,8 @@ class Batch:
 
     def __call__(self, value: Any, error: StoreError | None) -> None:
         self._host.answered()
+        if not self.calls:  # The entry had a part of the initial values.
+            return
         if error is not None:
             log.warning("calls of replicated methods have no response", reason=str(error))
             self.fail(FAIL_REASON.UNKNOWN_OUTCOME)
@@ -203,7 +205,8 @@ class SyncObjHost:
         """How many calls were dropped since the member has ended."""
         self._quiet_until_s = 0.0
         self._scheduled = False
-        self._has_sent = False
+        self._initial_values = objects.calls_to_record_initial_values()
+        """These go ahead of the program's calls, one in each write, and not through their queue."""
         self._scope = trio.CancelScope()
         self._closing = False
         self._process = os.getpid()
@@ -420,23 +423,15 @@ class SyncObjHost:
         member = self.store.member
         self._refuse_without_leader(self.store)
         if self._calls and self._under_way is None:
-            if not self._has_sent:
-                self._has_sent = True
-                self._queue_initial_values()
-            self._under_way = batch = Batch(self, self._take())
+            part = next(self._initial_values, None)
+            self._under_way = batch = Batch(self, [] if part else self._take())
+            calls = [part] if part else [(each.method, each.arguments) for each in batch.calls]
             try:
-                member.write(CallObjects([(a.method, a.arguments) for a in batch.calls]), batch)
+                member.write(CallObjects(calls), batch)
             except Refused as error:
                 log.warning("calls of replicated methods are refused", reason=str(error))
                 batch.fail(FAIL_REASON.REQUEST_DENIED)
                 member.reactor.call_soon(self.answered)
-
-    def _queue_initial_values(self) -> None:
-        calls = self.objects.calls_to_record_initial_values()
-        with self._lock:
-            for method, arguments in reversed(calls):
-                self._calls.appendleft(PendingCall(method, arguments, lambda result, reason: None))
-                self._bytes += len(arguments)
 
     def _take(self) -> list[PendingCall]:
         """Take the next calls that fit into one write from the queue."""

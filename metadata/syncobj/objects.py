@@ -208,16 +208,16 @@ class ObjectTable:
             for attribute, value in recorded.get(name, {}).items():
                 if own.get(attribute, value) != value:
                     log.info("an initial value stays as it was", attribute=f"{name}.{attribute}")
-                    self._objects[name]._deserialize({attribute: values.decode_own(value)})
+                    target = self._objects[name]
+                    target._deserialize(target._serialize() | {attribute: values.decode_own(value)})
                     own[attribute] = value
                     self.not_in_log.add((name, attribute))
 
-    def calls_to_record_initial_values(self) -> list[tuple[str, bytes]]:
-        """Return the calls that must precede the first one, or none if it is too late for them."""
-        if self._records is None:
-            return []
-        parts = initial_values.parts_of(self.initial)
-        return [(COMPARE, encode_arguments((-1, {}), {INITIAL: [*part]})) for part in parts]
+    def calls_to_record_initial_values(self) -> Iterator[tuple[str, bytes]]:
+        """Yield the calls that must precede the first one, until it is too late for them."""
+        for part in initial_values.parts_of(self.initial) if self._records else ():
+            if self._records:
+                yield COMPARE, encode_arguments((-1, {}), {INITIAL: [*part]})
 
     def _collect_initial_values(self, part: object) -> None:
         try:
@@ -358,7 +358,7 @@ class ObjectTable:
             target = self._objects[name]
             for gone in target._serialize().keys() - state.keys():
                 if gone in self._added.get(name, ()) and gone in self.initial[name]:
-                    target._deserialize({gone: values.decode_own(self.initial[name][gone])})
+                    state[gone] = values.decode_own(self.initial[name][gone])
                     self.not_in_log.add((name, gone))
                 else:
                     delattr(target, gone)

@@ -9,7 +9,7 @@ import pytest
 from metadata.syncobj import SyncObj, SyncObjException, initial_values, replicated_sync, state_file
 from metadata.syncobj.objects import REPLACE, ObjectTable, encode_arguments
 from tests.live.waiting import wait_for
-from tests.metadata.syncobj.conftest import PATIENCE_S, Nothing, take_snapshot
+from tests.metadata.syncobj.conftest import PATIENCE_S, Answers, Nothing, take_snapshot
 
 
 class Account(SyncObj):
@@ -66,7 +66,7 @@ def test_the_log_has_them_for_a_member_that_joins_later(start, file, monkeypatch
 
 def test_a_directory_of_an_earlier_release_opens_as_it_is_and_keeps_them(start, file):
     with pytest.MonkeyPatch.context() as earlier:
-        earlier.setattr(ObjectTable, "calls_to_record_initial_values", lambda objects: [])
+        earlier.setattr(ObjectTable, "calls_to_record_initial_values", lambda objects: iter([]))
         start(kind=release(credit=100)).spend("credit", 30)
     file.unlink()
     program = start(kind=release(credit=100), onReady=None)  # It calls before it has caught up.
@@ -75,6 +75,18 @@ def test_a_directory_of_an_earlier_release_opens_as_it_is_and_keeps_them(start, 
     assert program.credit == 40
     log = program._SyncObj__host.store.member.replica.log
     wait_for(lambda: log.snapshot().position.index, PATIENCE_S, "a snapshot for new members")
+
+
+def test_they_take_no_room_in_the_queue_of_calls(start, monkeypatch):
+    monkeypatch.setattr(state_file, "PART_BYTES", 10)
+    monkeypatch.setattr("metadata.syncobj.host.BATCH_MAX", 1)
+    program = start(kind=release(credit=100, text="x" * 200), commandsQueueSize=2, autoTick=False)
+    answers, host = Answers(), program._SyncObj__host
+    program.spend("credit", 30, callback=answers)
+    wait_for(lambda: program.doTick(0) or host._under_way, PATIENCE_S, "the first write")
+    program.spend("credit", 30, callback=answers)
+    wait_for(lambda: program.doTick(0) or answers._heard.qsize() == 2, PATIENCE_S, "the answers")
+    assert [answers.next(), answers.next()] == [(70, 0), (40, 0)]
 
 
 def test_a_damaged_file_is_named(start, file):
@@ -108,9 +120,35 @@ def table_of(target):
     return table
 
 
+def test_no_further_part_is_sent_once_the_log_has_a_record(monkeypatch):
+    monkeypatch.setattr(state_file, "PART_BYTES", 10)
+    table = table_of(Plain(1))
+    parts = iter(table.calls_to_record_initial_values())
+    table.call([next(parts), *table_of(Plain(2)).calls_to_record_initial_values()])
+    assert not [*parts]
+
+
+def test_an_object_that_loads_its_own_state_gets_all_attributes():
+    class Strict(Plain):
+        debt = 0
+
+        def _deserialize(self, data):
+            self.credit, self.debt = data["credit"], data["debt"]
+
+    target = Strict(500)
+    target.debt = 5
+    first = initial_values.encoded({"self": {"credit": 100}})
+    added = initial_values.encoded({"self": {"debt": 7}})
+    table = table_of(target)
+    table.begin_from(initial_values.Recorded(first, added))
+    assert (target.credit, target.debt) == (100, 7)
+    table.restore(table_of(Plain(70)).captured())
+    assert (target.credit, target.debt) == (70, 7)
+
+
 def test_the_first_whole_record_counts(monkeypatch):
     monkeypatch.setattr(state_file, "PART_BYTES", 10)
-    first, second = (table_of(Plain(n)).calls_to_record_initial_values() for n in (101, 102))
+    first, second = ([*table_of(Plain(n)).calls_to_record_initial_values()] for n in (101, 102))
     table_of(target := Plain(103)).call([*second[:-1], *first, second[-1]])
     assert target.credit == 101
 
@@ -123,7 +161,7 @@ def test_a_record_does_not_replace_a_state_that_was_loaded(how):
     else:
         parts = enumerate([state_file.encode(0, {"self": {"credit": 70}}), b""])
         table.call([(REPLACE, encode_arguments(part, {})) for part in parts])
-    table.call(table_of(Plain(2)).calls_to_record_initial_values())
+    table.call([*table_of(Plain(2)).calls_to_record_initial_values()])
     assert target.credit == 70
 
 
@@ -136,8 +174,8 @@ def test_a_record_does_not_replace_a_state_that_was_loaded(how):
             lambda start, *_: test_the_directory_keeps_those_of_each_release(start),
         ),
         (
-            "metadata.syncobj.host.SyncObjHost._queue_initial_values",
-            lambda host: None,
+            "metadata.syncobj.objects.ObjectTable.calls_to_record_initial_values",
+            lambda objects: iter([]),
             test_the_log_has_them_for_a_member_that_joins_later,
         ),
     ],
