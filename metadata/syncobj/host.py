@@ -297,8 +297,8 @@ class SyncObjHost:
             with self._scope:
                 await self._take_part()
         except Exception as error:
-            log.exception("a program's member has failed", directory=self.location.directory)
             self.failure = error
+            log.exception("a program's member has failed", directory=self.location.directory)
         finally:
             self.failure = self.failure or StoreError("it was destroyed")
             self._end()

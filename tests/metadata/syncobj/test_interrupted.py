@@ -6,6 +6,7 @@ import re
 import sys
 import time
 from itertools import count
+from unittest.mock import Mock
 
 import pytest
 
@@ -78,6 +79,18 @@ def test_an_interrupted_method_stops_the_member_and_runs_at_the_next_start(start
 
     program = start(kind=Twins)
     assert (program.first, program.second) == (1, 1)
+
+
+def test_a_failed_member_is_not_ready_while_its_traceback_is_logged(start, monkeypatch):
+    program, seen = start(kind=Twins, autoTick=False), []
+    tick_until(program, program.isReady)
+    log = Mock(exception=lambda *_, **__: seen.append(program.isReady()))
+    monkeypatch.setattr("metadata.syncobj.host.log", log)
+    STEPS.append(lambda: raise_in_handler(TimeLimit()))
+    with pytest.raises(TimeLimit):
+        answer_of(program)
+    tick_until(program, lambda: seen)
+    assert seen == [False]
 
 
 def test_a_tick_raises_the_handler_s_exception_and_not_one_that_wraps_it(start, monkeypatch):
