@@ -62,8 +62,7 @@ class DelayedRecord(NamedTuple):
 
     due_ms: int
     delay_topic: str
-    """The delay topic that holds the record. The field keeps its old name, because scripts may read
-    it in JSON output."""
+    """The delay topic that holds the record."""
     partition: int
     offset: int
     key: bytes | None
