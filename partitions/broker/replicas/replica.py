@@ -618,14 +618,14 @@ class PartitionReplica:
     def next_upload(self) -> SegmentUpload | None:
         """Return the next segment to upload, if one is ready. May raise WouldBlock in `nowait`."""
         try:
-            return self.uploads.next_upload(self.last_stable_offset)
+            return self.uploads.next_upload(self.last_stable_offset, self._reactor.wall_ms())
         except CorruptLog as error:
             raise self._distrusted(error) from error
 
     def upload_again(self, segment: RemoteSegment) -> SegmentUpload | None:
         """Plan to upload a segment again; None unless all its records are still on this disk."""
         try:
-            return self.uploads.upload_again(segment)
+            return self.uploads.upload_again(segment, self._reactor.wall_ms())
         except CorruptLog as error:
             raise self._distrusted(error) from error
 

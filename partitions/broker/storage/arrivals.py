@@ -40,14 +40,16 @@ def is_late(timestamp_ms: int, now_ms: int, retention_ms: int) -> bool:
     return timestamp_ms < max(0, now_ms - min(ahead_ms(retention_ms), CURRENT_MS_MAX))
 
 
-def plausible_arrival(file: BatchFile) -> int:
-    """Return the file's `arrived_ms`, but no time long after its last write.
+def plausible_arrival(file: BatchFile, now_ms: int) -> int:
+    """Return the file's `arrived_ms`. If that is in the future, limit it by the file's last write.
 
     All later files inherit an entry's time. So a leader whose clock was once years ahead would
-    otherwise stop retention for as long.
+    otherwise stop retention for as long. Any other time stays, because the file's may be too early.
     """
     arrived_ms = file.arrived_ms
-    return arrived_ms if arrived_ms < 0 else min(arrived_ms, file.written_ms() + AHEAD_MS_MAX)
+    if arrived_ms <= now_ms + 2 * AHEAD_MS_MAX:
+        return arrived_ms
+    return min(arrived_ms, file.written_ms() + AHEAD_MS_MAX)
 
 
 def saved_arrivals(files: Sequence[BatchFile]) -> Arrivals:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 
-from partitions.broker.storage.arrivals import AHEAD_MS_MAX, plausible_arrival
+from partitions.broker.storage.arrivals import plausible_arrival
 from partitions.broker.storage.remote.segments import RemoteSegment
 from partitions.broker.storage.remote.tier import Tier
 from partitions.broker.storage.segment import BatchFile
@@ -94,9 +94,7 @@ def _too_old(segment: BatchFile, config: LogConfig, now_ms: int, by_last_write: 
 
 def _local_ms(file: BatchFile, config: LogConfig, now_ms: int) -> int:
     """Return the time from which a local file's age counts."""
-    arrived_ms = file.arrived_ms
-    if arrived_ms > now_ms + 2 * AHEAD_MS_MAX:  # Some clock is wrong, or was.
-        arrived_ms = plausible_arrival(file)
+    arrived_ms = plausible_arrival(file, now_ms)
     if arrived_ms >= 0 > file.max_timestamp and not file.unchecked_bytes:
         return arrived_ms  # A move or a compaction would renew the time of the last write.
     return max(file.latest_ms(), arrived_ms) if config.by_arrival else file.latest_ms()

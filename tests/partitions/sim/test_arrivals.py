@@ -165,6 +165,23 @@ def test_a_clock_that_was_fast_does_not_stop_retention(age_ms):
     assert topic.starts_at(RETENTION_S + 12 + arrivals.AHEAD_MS_MAX / 1000) == {2}
 
 
+def test_a_compaction_keeps_the_arrival_on_a_follower_whose_clock_is_slow():
+    topic = Topic(cleanup_policy="compact,delete", segment_ms=5000)
+    leader = topic.cluster.leader("t", 0)
+    followers = [each for each in topic.cluster.brokers.values() if each is not leader]
+    for each in followers:
+        each.process.wall_skew_ms = -86_400_000
+        each.disk.wall_ms = lambda: topic.cluster.reactor.wall_ms() - 86_400_000
+    for second in range(1, 10):
+        topic.produce()
+        topic.starts_at(second)
+    assert all(each.log.compacted.files for each in topic.replicas())
+    for each in followers:
+        each.process.wall_skew_ms = 0
+    leader.crash()
+    assert topic.starts_at(RETENTION_S - 0.1) == {0}
+
+
 def backfill(policy, event):
     return lambda: test_a_backfill_stays_for_the_retention_and_no_longer(policy, event, 1000)
 

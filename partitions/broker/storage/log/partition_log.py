@@ -24,7 +24,7 @@ from itertools import chain
 from typing import Self
 
 from partitions.broker.storage import reading, retention
-from partitions.broker.storage.arrivals import plausible_arrival, saved_arrivals
+from partitions.broker.storage.arrivals import saved_arrivals
 from partitions.broker.storage.compaction.adoption import Compactable, DirtySegments, matches
 from partitions.broker.storage.compaction.job import CompactedSegment, CompactionJob
 from partitions.broker.storage.compaction.part import CompactedPart
@@ -1072,7 +1072,7 @@ class PartitionLog:
         if count is None:
             self.compacted.discard(job.generation)
             return False
-        arrivals = [plausible_arrival(self.file_at(each.end - 1)) for each in files]
+        arrivals = [self.file_at(each.end - 1).arrived_ms for each in files]
         self.compacted.replace(files)
         for file, arrived_ms in zip(self.compacted.files, arrivals, strict=True):
             file.arrival_at_base = arrived_ms

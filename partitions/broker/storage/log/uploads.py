@@ -52,7 +52,7 @@ class UploadPlanner:
         file = log.file_at(max(log.tier.end, log.log_start_offset))
         return None if file is log.segments[-1] or file.end_offset > stable_offset else file
 
-    def next_upload(self, stable_offset: int) -> SegmentUpload | None:
+    def next_upload(self, stable_offset: int, now_ms: int) -> SegmentUpload | None:
         """Plan the next upload, or return None if no sealed file below the last stable offset
         waits.
 
@@ -65,17 +65,17 @@ class UploadPlanner:
         if log.is_restoring or file is None:
             return None
         base = start if start == tiered_end else max(tiered_end, file.position_before(start).offset)
-        return self._upload_of(base, file.end_offset)
+        return self._upload_of(base, file.end_offset, now_ms)
 
-    def upload_again(self, segment: RemoteSegment) -> SegmentUpload | None:
+    def upload_again(self, segment: RemoteSegment, now_ms: int) -> SegmentUpload | None:
         """Plan the upload that recreates a remote segment's objects. Return None unless all its
         records are on this disk."""
         log = self._log
         if segment.base < log.files_start or segment.end > log.end:
             return None
-        return self._upload_of(segment.base, segment.end)
+        return self._upload_of(segment.base, segment.end, now_ms)
 
-    def _upload_of(self, base: int, end: int) -> SegmentUpload:
+    def _upload_of(self, base: int, end: int, now_ms: int) -> SegmentUpload:
         log = self._log
         scan = self._find_aborted(base, end)
         file = log.file_at(base)
@@ -92,7 +92,7 @@ class UploadPlanner:
         first = (reading.epoch_at(epochs, base)[0], base)
         own = (first, *[epoch for epoch in epochs if base < epoch[1] < scan.end])
         aborted, rest = tuple(scan.found), tuple(further)
-        arrived_ms = plausible_arrival(log.file_at(scan.end - 1))
+        arrived_ms = plausible_arrival(log.file_at(scan.end - 1), now_ms)
         return SegmentUpload(
             file.log_path, position, size, base, scan.end, has_gaps, own, aborted, rest, arrived_ms
         )

@@ -61,11 +61,26 @@ def test_an_upload_does_not_keep_the_time_of_a_clock_that_was_fast():
     rig.run(story())
 
 
+def test_an_upload_keeps_an_arrival_that_is_later_than_the_time_of_its_file():
+    rig = Rig(log_retention_check_interval_ms="500")
+
+    async def story():
+        await rig.create(SETTINGS)
+        rig.cluster.leader(TOPIC, 0).disk.wall_ms = lambda: 0
+        batch = bytes(build_batch([Record(value=bytes(1000))], base_timestamp=1000))
+        for _ in range(3):
+            await rig.client.produce(TOPIC, 0, batch)
+        await rig.cluster.sleep(10 * US)
+        assert rig.leader.log_start_offset == 0 < rig.leader.local_start_offset
+
+    rig.run(story())
+
+
 @pytest.mark.guard
 @pytest.mark.parametrize(
     "function, right, wrong",
     [
-        (UploadPlanner._upload_of, "plausible_arrival(log.file_at(scan.end - 1))", "-1"),
+        (UploadPlanner._upload_of, "plausible_arrival(log.file_at(scan.end - 1), now_ms)", "-1"),
         (TieredRestore.copy_next, "self._wall_ms()", "-1"),
     ],
 )
