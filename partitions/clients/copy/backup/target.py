@@ -40,7 +40,7 @@ from partitions.clients.copy.model import (
 from partitions.clients.copy.phases import Phase
 from partitions.protocol.records import imported, split_batches
 
-EstimateBytes = Callable[[Collection[SourcePartition]], Awaitable[dict[SourcePartition, float]]]
+MeasureBytes = Callable[[Collection[SourcePartition]], Awaitable[dict[SourcePartition, float]]]
 """Asks the source how many bytes it has of these partitions."""
 
 
@@ -72,7 +72,7 @@ class BackupTarget:
         self.gaps: list[CopyFault] = []
         """The gaps that retention may have left before this process's recovery points. The caller
         removes those that it has reported."""
-        self.estimate_bytes: EstimateBytes | None = None
+        self.measure_bytes: MeasureBytes | None = None
         self._spans: Mapping[SourcePartition, OffsetSpan | None] = {}
         self._bytes = Counter[SourcePartition]()
         """What was stored of each partition since the last recovery point."""
@@ -343,8 +343,8 @@ class BackupTarget:
             span = self._spans.get(partition)
             if span is None or span.start == span.end or copied.start < span.end <= copied.end:
                 sizes[partition] = self._bytes[partition]
-        if self.estimate_bytes and (unknown := [each for each in copies if each not in sizes]):
-            sizes |= await self.estimate_bytes(unknown)
+        if self.measure_bytes and (unknown := [each for each in copies if each not in sizes]):
+            sizes |= await self.measure_bytes(unknown)
         return sizes
 
 

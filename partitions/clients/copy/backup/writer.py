@@ -68,7 +68,7 @@ class BackupWriter(Copier):
             source, target, network=network, bytes_per_second=bytes_per_second, phase=source.phase
         )
         target.phase = source.phase
-        target.estimate_bytes = source.estimate_bytes
+        target.measure_bytes = source.measure_bytes
         self.target = target
         self._cluster = source
         self._cluster_id = cluster_id

@@ -72,6 +72,8 @@ WAIT_MS: Final = 250
 CHECKS_AT_ONCE: Final = 16
 """At most this many partitions are compared in depth at a time, because that takes memory."""
 CHECK_BYTES: Final = 1024 * 1024
+SIZE_READS_MAX: Final = 64
+"""At most this many times `CHECK_BYTES` are read to learn a partition's size."""
 _RECONNECTED: Final = "the connection was replaced during the read"
 _FETCH_VERSIONS: Final = range(4, 14)
 Fetched = wire.fetch.PartitionData
@@ -201,30 +203,34 @@ class ClusterSource:
         """Return the wanted topics among `names` that this user may not describe."""
         return await hidden(self._client, filter(self._wanted, names))
 
-    async def estimate_bytes(
+    async def measure_bytes(
         self, wanted: Collection[SourcePartition]
     ) -> dict[SourcePartition, float]:
-        """Return about how many bytes each partition has now, judging by its first batches. Those
-        that cannot be read are left out."""
-        client, found = self._client, dict[SourcePartition, float]()
+        """Return how many bytes each partition has now. Those that are too large to be read for
+        that, or that cannot be read, are left out."""
+        client, sizes = self._client, dict[SourcePartition, float]()
 
-        async def estimate(each: SourcePartition) -> None:
-            partition = self._partition(each)
+        async def measure(each: SourcePartition) -> None:
+            partition, size = self._partition(each), 0
             with suppress(ClientError, KafkaError):
                 starts = await offsets.list_offsets(client, {partition: offsets.EARLIEST})
-                start = results(starts)[partition].offset
-                parts = await fetch_all(client, {partition: start}, CHECK_BYTES, committed=False)
-                part = results(parts)[partition]
-                headers = [header for header, _ in split_batches(whole(part.records or b""))]
-                if headers:
-                    read = headers[-1].next_offset - start
-                    size = sum([header.size for header in headers])
-                    found[each] = size * (part.high_watermark - start) / max(1, read)
-                elif part.high_watermark == start:
-                    found[each] = 0
+                position, end = results(starts)[partition].offset, None
+                for _ in range(SIZE_READS_MAX):
+                    parts = await fetch_all(
+                        client, {partition: position}, CHECK_BYTES, committed=False
+                    )
+                    part = results(parts)[partition]
+                    if end is None:
+                        end = part.high_watermark
+                    for header, _batch in split_batches(whole(part.records or b"")):
+                        size += header.size
+                        position = header.next_offset
+                    if position >= end:
+                        sizes[each] = size
+                        return
 
-        await for_each(client, wanted, estimate, at_once=CHECKS_AT_ONCE)
-        return found
+        await for_each(client, wanted, measure, at_once=CHECKS_AT_ONCE)
+        return sizes
 
     async def read(
         self, wanted: Mapping[SourcePartition, WantedRange], bytes_max: int

@@ -94,9 +94,16 @@ def test_a_full_backup_notices_a_gap_too():
     tell(consumed_gap, {"retention.ms": "5000"}, True, True)
 
 
-@pytest.mark.parametrize(("limit", "is_loss"), [("1000", True), ("100000", False)])
-def test_a_deletion_that_overtakes_the_copy_is_judged_by_what_the_source_keeps(limit, is_loss):
-    """Kafka Streams purges all that the backup has described, before any of it is read."""
+@pytest.mark.parametrize(
+    ("limit", "reads", "is_loss"), [("1000", 2, True), ("100000", 2, False), ("100000", 1, True)]
+)
+def test_a_deletion_that_overtakes_the_copy_is_judged_by_what_the_source_keeps(
+    limit, reads, is_loss, monkeypatch
+):
+    """Kafka Streams purges all that the backup has described, before any of it is read. The first
+    read of the rest only gets a small record, which says nothing about the next."""
+    monkeypatch.setattr("partitions.clients.copy.cluster.source.CHECK_BYTES", 100)
+    monkeypatch.setattr("partitions.clients.copy.cluster.source.SIZE_READS_MAX", reads)
 
     async def story(site):
         await site.check_retention_every(3_600_000)
@@ -111,6 +118,7 @@ def test_a_deletion_that_overtakes_the_copy_is_judged_by_what_the_source_keeps(l
             await site.write("t", b"later")
             await offsets.commit(site.old, "g", {TopicPartition("t", 0): 2})
             await site.old.delete_records("t", 0, 2)
+            await site.write("t", b"small")
             await site.write("t", bytes(1000))
             return description
 

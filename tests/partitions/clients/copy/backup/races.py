@@ -147,7 +147,7 @@ class Process:
         ]
         return ClusterDescription(cluster_id="model", taken_ms=self.wall_ms(), topics=topics)
 
-    async def estimate_bytes(self, wanted):
+    async def measure_bytes(self, wanted):
         return {}
 
     async def with_hidden(self, description, saved):
