@@ -215,9 +215,7 @@ class ObjectTable:
 
     def calls_to_record_initial_values(self) -> Iterator[tuple[str, bytes]]:
         """Yield the calls that must precede the first one, until it is too late for them."""
-        if not self._records:
-            return
-        for part in initial_values.parts_of(self.initial):
+        for part in initial_values.parts_of(self.initial) if self._records else ():
             if self._records:
                 yield COMPARE, encode_arguments((-1, {}), {INITIAL: [*part]})
 
