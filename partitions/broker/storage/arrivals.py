@@ -49,7 +49,7 @@ def plausible_arrival(file: BatchFile, now_ms: int) -> int:
     arrived_ms = file.arrived_ms
     if arrived_ms <= now_ms + 2 * AHEAD_MS_MAX:
         return arrived_ms
-    return min(arrived_ms, file.written_ms() + AHEAD_MS_MAX)
+    return min(arrived_ms, file.filled_ms() + AHEAD_MS_MAX)
 
 
 def saved_arrivals(files: Sequence[BatchFile]) -> Arrivals:

@@ -68,6 +68,7 @@ class BatchFile(ABC):
         "log_path",
         "max_timestamp",
         "size",
+        "source_written_ms",
         "unchecked_bytes",
     )
 
@@ -84,6 +85,8 @@ class BatchFile(ABC):
         self.arrival_at_base = -1
         """The time of the last `Arrival` entry before the file, or -1. A compacted file has no
         entries, so this covers all its batches."""
+        self.source_written_ms = TIMESTAMP_MAX
+        """For a file that this process has compacted, the `filled_ms` of its last source."""
         self.unchecked_bytes = 0
         """The file's first this many bytes have yet to be checked for records whose timestamps are
         later than their batch headers and the index say; see `time_check`."""
@@ -154,6 +157,13 @@ class BatchFile(ABC):
             return self.files.fs.modified_ms(self.log_path)
         except CorruptLog:
             return TIMESTAMP_MAX
+
+    def filled_ms(self) -> int:
+        """Return `written_ms` without the writes of this process's compactions. It only serves to
+        limit an arrival, so without one the disk is not asked."""
+        if self.arrived_ms < 0:
+            return TIMESTAMP_MAX
+        return min(self.source_written_ms, self.written_ms())
 
     def headers(
         self, position: int, end: int, offset: int = -1

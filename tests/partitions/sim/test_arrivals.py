@@ -165,6 +165,21 @@ def test_a_clock_that_was_fast_does_not_stop_retention(age_ms):
     assert topic.starts_at(RETENTION_S + 12 + arrivals.AHEAD_MS_MAX / 1000) == {2}
 
 
+def test_compactions_do_not_renew_the_time_of_a_clock_that_was_fast(monkeypatch):
+    monkeypatch.setattr(arrivals, "AHEAD_MS_MAX", 1000)
+    topic = Topic(
+        nodes=1, cleanup_policy="compact,delete", segment_bytes=1024, min_cleanable_dirty_ratio=0.05
+    )
+    process = topic.cluster.leader("t", 0).process
+    process.wall_skew_ms = 365 * 86_400_000
+    topic.produce(age_ms=0, size=800)
+    process.wall_skew_ms = 0
+    for second in range(1, RETENTION_S + 10):
+        topic.produce(age_ms=0, size=800)
+        (start,) = topic.starts_at(second)
+        assert second - RETENTION_S - 3 <= start <= max(0, second - RETENTION_S + 2)
+
+
 def test_a_compaction_keeps_the_arrival_on_a_follower_whose_clock_is_slow():
     topic = Topic(cleanup_policy="compact,delete", segment_ms=5000)
     leader = topic.cluster.leader("t", 0)

@@ -1072,10 +1072,12 @@ class PartitionLog:
         if count is None:
             self.compacted.discard(job.generation)
             return False
-        arrivals = [self.file_at(each.end - 1).arrived_ms for each in files]
+        sources = [self.file_at(each.end - 1) for each in files]
+        times = [(each.arrived_ms, each.filled_ms()) for each in sources]
         self.compacted.replace(files)
-        for file, arrived_ms in zip(self.compacted.files, arrivals, strict=True):
+        for file, (arrived_ms, filled_ms) in zip(self.compacted.files, times, strict=True):
             file.arrival_at_base = arrived_ms
+            file.source_written_ms = filled_ms
         self.sync.names_changed()
         self._manifest = None
         if count:
