@@ -72,8 +72,8 @@ WAIT_MS: Final = 250
 CHECKS_AT_ONCE: Final = 16
 """At most this many partitions are compared in depth at a time, because that takes memory."""
 CHECK_BYTES: Final = 1024 * 1024
-SIZE_READS_MAX: Final = 64
-"""At most this many times `CHECK_BYTES` are read to learn a partition's size."""
+SIZE_BYTES_MAX: Final = 64 * 1024 * 1024
+"""About this much is read at most to learn a partition's size."""
 _RECONNECTED: Final = "the connection was replaced during the read"
 _FETCH_VERSIONS: Final = range(4, 14)
 Fetched = wire.fetch.PartitionData
@@ -214,8 +214,9 @@ class ClusterSource:
             partition, size = self._partition(each), 0
             with suppress(ClientError, KafkaError):
                 starts = await offsets.list_offsets(client, {partition: offsets.EARLIEST})
-                position, end = results(starts)[partition].offset, None
-                for _ in range(SIZE_READS_MAX):
+                position, asked, end = results(starts)[partition].offset, -1, None
+                while asked < position and size < SIZE_BYTES_MAX:
+                    asked = position
                     parts = await fetch_all(
                         client, {partition: position}, CHECK_BYTES, committed=False
                     )

@@ -95,15 +95,22 @@ def test_a_full_backup_notices_a_gap_too():
 
 
 @pytest.mark.parametrize(
-    ("limit", "reads", "is_loss"), [("1000", 2, True), ("100000", 2, False), ("100000", 1, True)]
+    ("limit", "read_max", "small", "is_loss"),
+    [
+        ("1000", 10_000, 1, True),
+        ("100000", 10_000, 1, False),
+        ("100000", 10_000, 70, False),
+        ("100000", 50, 1, True),
+    ],
 )
 def test_a_deletion_that_overtakes_the_copy_is_judged_by_what_the_source_keeps(
-    limit, reads, is_loss, monkeypatch
+    limit, read_max, small, is_loss, monkeypatch
 ):
     """Kafka Streams purges all that the backup has described, before any of it is read. The first
-    read of the rest only gets a small record, which says nothing about the next."""
+    read of the rest only gets a small record, which says nothing about the next. Many short
+    reads, as of small segments, do not make a partition large."""
     monkeypatch.setattr("partitions.clients.copy.cluster.source.CHECK_BYTES", 100)
-    monkeypatch.setattr("partitions.clients.copy.cluster.source.SIZE_READS_MAX", reads)
+    monkeypatch.setattr("partitions.clients.copy.cluster.source.SIZE_BYTES_MAX", read_max)
 
     async def story(site):
         await site.check_retention_every(3_600_000)
@@ -118,7 +125,8 @@ def test_a_deletion_that_overtakes_the_copy_is_judged_by_what_the_source_keeps(
             await site.write("t", b"later")
             await offsets.commit(site.old, "g", {TopicPartition("t", 0): 2})
             await site.old.delete_records("t", 0, 2)
-            await site.write("t", b"small")
+            for _ in range(small):
+                await site.write("t", b"small")
             await site.write("t", bytes(1000))
             return description
 
