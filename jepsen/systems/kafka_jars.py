@@ -20,6 +20,8 @@ PACKAGE = "org.apache.kafka.tools."
 TOOL_S = 90.0
 SHORT_LIVED = ("-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto")
 """JVM options with which short-lived tools start fast and use little memory."""
+NATIVE_CODECS = "--enable-native-access=ALL-UNNAMED"
+"""Without this option, Java adds a warning to a tool's output when it loads a codec."""
 
 
 class MissingTool(Exception):
@@ -57,7 +59,7 @@ def install(pom: Path = POM, jars: Path = JARS) -> None:
 def run(tool: str, arguments: list[str], stdin: str = "") -> Ended:
     """Run a tool by its class name, in Kafka's package of tools unless it begins with `kafka.`."""
     name = tool if tool.startswith("kafka.") else PACKAGE + tool
-    command = ["java", *SHORT_LIVED, "-cp", f"{JARS}/*", name, *arguments]
+    command = ["java", *SHORT_LIVED, NATIVE_CODECS, "-cp", f"{JARS}/*", name, *arguments]
     try:
         done = subprocess.run(
             command,

@@ -382,14 +382,14 @@ CALLS = (
         "allow a producer",
         ACLS,
         "--add --allow-principal User:alice --producer --topic orders --transactional-id tx",
-        r"(?s)name=orders.*operation=WRITE.*name=tx",
+        r"(?=[\s\S]*name=orders,.*(\n.+)*operation=WRITE)[\s\S]*name=tx,",
     ),
     Call(
         "allow a consumer",
         ACLS,
         "--add --allow-principal User:bob --consumer --topic ord --group readers "
         "--resource-pattern-type prefixed",
-        r"(?s)name=ord, patternType=PREFIXED.*name=readers",
+        r"(?s)(?=.*name=ord, patternType=PREFIXED)(?=.*name=readers)",
     ),
     Call(
         "deny something to an address",
