@@ -133,6 +133,8 @@ class Workload:
         await client.create_topic(PLAIN, 1, 3, own)
         await client.create_topic(KEYED, 1, 3, {"cleanup.policy": "compact"} | own)
         await client.create_topic(QUEUE, 1, 3, {"retention.bytes": "-1", "retention.ms": "-1"})
+        # A broker that has not yet reported its full disk is given replicas, and postpones them.
+        await self._until(lambda: self.cluster.replicas(PLAIN, 0))
 
     async def defaults(self) -> None:
         client = self._client()
