@@ -12,6 +12,7 @@ from metadata.cluster.image import ImageDelta, MetadataImage, Topic
 from metadata.cluster.settings.kinds import FILLING, state_of
 from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from partitions.broker.coordinators.groups.coordinator import GroupCoordinator
+from partitions.broker.coordinators.groups.idle_offsets import IdleOffsets
 from partitions.broker.coordinators.groups.kinds import ShareGroupKind
 from partitions.broker.coordinators.groups.member_memory import MemberMemory
 from partitions.broker.coordinators.groups.rewinds import Rewinds
@@ -81,7 +82,7 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
             self._id_of,
             self._topic,
             self._is_being_filled,
-            lambda: [each.idle for each in self._coordinators.values()],
+            self._idle_offsets,
         )
         coordinator.on_loaded = partial(self._loaded, coordinator)
         return coordinator
@@ -103,6 +104,10 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
     @only_reads
     def _is_being_filled(self, topic: str) -> bool:
         return state_of(self._image().topic_config(topic)) is FILLING
+
+    @only_reads
+    def _idle_offsets(self) -> list[IdleOffsets]:
+        return [each.idle for each in self._coordinators.values()]
 
     def _loaded(self, coordinator: GroupCoordinator) -> None:
         """Make a newly loaded coordinator delete the offsets of topics that were deleted while
