@@ -24,6 +24,8 @@ from tests.interop import conda
 pytestmark = pytest.mark.soak
 
 PAGE = PACKAGING.parent / "docs/operate/containers.md"
+SECRET = "a" * 40
+"""As long as the one that the chart draws."""
 
 
 def template(values="", *flags, image=None):
@@ -72,7 +74,7 @@ def test_the_settings_of_the_pods_get_no_warning(values, tmp_path, monkeypatch):
     file.write_text("".join(f'"{k}" = {json.dumps(v)}\n' for k, v in settings(text).items()))
     for index in range(pods["replicas"]):
         variables = {
-            each["name"]: each.get("value", "secret").replace("$(POD_NAME)", f"quorate-{index}")
+            each["name"]: each.get("value", SECRET).replace("$(POD_NAME)", f"quorate-{index}")
             for each in pods["template"]["spec"]["containers"][0]["env"]
         }
         found = read_container(file, variables | {"QUORATE_NODE_ID": str(index)}).settings
