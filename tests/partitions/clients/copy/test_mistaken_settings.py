@@ -13,6 +13,7 @@ import pytest
 from metadata.cluster.settings import TOPIC_CONFIGS
 from partitions.clients.copy.backup.restore import RestoreOptions
 from partitions.clients.copy.mirror.promotion import Promotion
+from partitions.clients.copy.retention import retention_ms
 from partitions.clients.kafka import ClientError, TopicPartition, configs, offsets
 from partitions.protocol.records import Record
 from partitions.testing.logs import quiet_logs
@@ -78,7 +79,10 @@ class Accident:
         self.was_compacted = "compact" in self.settings.get(POLICY, "")
 
     async def mistake(self):
+        before_ms = retention_ms(self.settings)
         await self.change(self.random.choice(self.random.choice([KEYS, [POLICY, *LIMITS]])))
+        after_ms = retention_ms(self.settings)
+        self.is_shortened = after_ms >= 0 and not 0 <= before_ms <= after_ms
         self.is_compacted = "compact" in self.settings.get(POLICY, "")
 
     async def check_records(self, count, said, *, may_compact):
@@ -133,7 +137,9 @@ class Accident:
         exact = LIMITS[:1] if self.was_compacted or self.is_compacted else LIMITS
         for key in [key for key in exact if f"{key} is -1" in differences and not all_records]:
             value = done.plan.points.base.description.topics[0].effective[key]
-            await restore(key, dict.fromkeys(LIMITS, "-1") | {key: value})
+            # From arrival, a shortened retention is lifted too, although it only deletes later.
+            basis = {"retention.basis": "timestamp"} if self.is_shortened else {}
+            await restore(key, dict.fromkeys(LIMITS, "-1") | {key: value} | basis)
             await site.sleep(3 * SECOND_US)
             if not (await bounds(site.new, key))[0]:
                 # Unless compaction has removed the expired records first.
@@ -152,7 +158,7 @@ class Accident:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("seed", first(40, dict.fromkeys([45, 113, 145, *range(400)])))
+@pytest.mark.parametrize("seed", first(40, dict.fromkeys([45, 113, 145, 170, *range(400)])))
 def test_records_stay_or_the_setting_is_named(seed):
     with quiet_logs():
         site = Site(seed, settings=TIERING)
