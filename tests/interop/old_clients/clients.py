@@ -12,6 +12,7 @@ from pathlib import Path
 from jepsen.systems import kafka_jars as jars
 from tests.interop import conda
 
+OLD_JAVA = "21"
 OLD_PYTHON = "3.11"
 HERE = Path(__file__).parent
 CACHE = jars.CACHE / "quorate" / "old-clients"
@@ -59,6 +60,9 @@ class Client:
 
 
 class Java(Client):
+    release = "25"
+    """The release of Java that the driver is compiled for."""
+
     def install(self) -> None:
         CACHE.mkdir(parents=True, exist_ok=True)
         pom = CACHE / f"java-{self.version}.xml"
@@ -67,7 +71,7 @@ class Java(Client):
         _run(
             "javac",
             "--release",
-            "25",
+            self.release,
             "-cp",
             f"{self._folder}/*",
             "-d",
@@ -79,10 +83,28 @@ class Java(Client):
     def _folder(self) -> Path:
         return CACHE / f"java-{self.version}"
 
+    @property
+    def _java(self) -> str:
+        return "java"
+
     def command(self) -> list[str]:
         quiet = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"
         path = f"{self._folder}:{self._folder}/*"
-        return ["java", *jars.SHORT_LIVED, quiet, "-cp", path, "Driver"]
+        return [self._java, *jars.SHORT_LIVED, quiet, "-cp", path, "Driver"]
+
+
+class OldJava(Java):
+    """It runs on an older Java: its SASL calls `Subject.getSubject`, which throws on Java 25."""
+
+    release = OLD_JAVA
+
+    def install(self) -> None:
+        super().install()
+        _run(self._java, "-version")
+
+    @property
+    def _java(self) -> str:
+        return str(conda.program(f"openjdk={OLD_JAVA}", "java"))
 
 
 class Sarama(Client):
@@ -149,9 +171,9 @@ def _run(*command: str | Path) -> None:
 
 
 OLD = (
-    Java("Java 2.1.1", "2.1.1"),
-    Java("Java 2.8.2", "2.8.2"),
-    Java("Java 3.3.2", "3.3.2"),
+    OldJava("Java 2.1.1", "2.1.1"),
+    OldJava("Java 2.8.2", "2.8.2"),
+    OldJava("Java 3.3.2", "3.3.2"),
     Sarama("Sarama 1.38.1 by default", "default", CODECS[:-1]),
     Sarama("Sarama 1.38.1 for 3.3", "3.3.1"),
     Python(
