@@ -204,7 +204,10 @@ class StoreThread:
                         return
                 raise Closed("this call was cancelled")
             except Exception as error:
-                future.set_exception(error)
+                has_result = future.done()
+                future.set_exception(error)  # This also wakes a caller that has a result.
+                if has_result:  # No caller gets this error, so it must not end here.
+                    raise
             except BaseException:  # cancelled, perhaps as a group
                 text = "the store or its block was closed during this call"
                 future.set_exception(self.closed(text))

@@ -8,7 +8,11 @@ import sys
 from pathlib import Path
 
 import pytest
+import trio
 
+from metadata import blocking
+from metadata.store.errors import Closed
+from raftlog import free_ports
 from tests.metadata.store.host import interrupted
 
 BATCHES = [(0, 5), *[pytest.param(first, 50, marks=pytest.mark.soak) for first in (100, 200, 300)]]
@@ -48,3 +52,24 @@ def test_a_program_without_an_event_loop_gets_the_exception_of_a_real_signal(way
     for outcome in trials("signals", first, count, way):
         assert outcome["is_whole"], outcome
         assert outcome["ending"] == "own", outcome
+
+
+def test_an_error_after_a_call_has_its_result_ends_the_store(tmp_path):
+    errors = [MemoryError("injected")]
+    woken = []
+
+    def wake(work):
+        if errors:
+            raise errors.pop()
+        woken.append(work.result())
+
+    address = f"127.0.0.1:{free_ports.pick(1)[0]}"
+    with blocking.open(tmp_path, address, limits=interrupted.LIMITS) as store:
+        may_return = trio.Event()
+        work = store.thread.start(may_return.wait)
+        work.add_done_callback(wake)
+        store.thread.soon(may_return.set)
+        assert store.thread.ended.wait(interrupted.PATIENCE_S)
+        assert woken == [None]
+        with pytest.raises(Closed, match="injected"):
+            store.get("count")
