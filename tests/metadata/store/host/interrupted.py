@@ -59,6 +59,9 @@ class Trial:
         self.ports = free_ports.pick(3)
         self.address = f"127.0.0.1:{self.ports[0]}"
         self._shared = memoryview(mmap.mmap(-1, 8)).cast("q")
+        self.is_interrupted = False
+        """The program must not look for `places` instead: `Path.exists` swallows every OSError,
+        and so the TimeoutError of a signal handler."""
         self.on_busy = lambda: None
         self.places = Path(folder, "places")
         """Where the exceptions were raised. It is a file, because the program may hang."""
@@ -72,7 +75,7 @@ class Trial:
         self._shared[0] = number
         if number == WRITES_BEFORE:
             self.on_busy()
-        if self._ends_at is None and self.places.exists():
+        if self._ends_at is None and self.is_interrupted:
             self._ends_at = number + WRITES_AFTER
         if number == self._ends_at:
             raise RanOn
@@ -81,6 +84,7 @@ class Trial:
         return range(1, 1_000_000)
 
     def exception_at(self, frame):
+        self.is_interrupted = True
         with self.places.open("a") as places:
             print(f"{frame.f_code.co_filename}:{frame.f_lineno}", file=places)
         return self.kind("injected")
@@ -256,7 +260,7 @@ def by_a_signal(trial, way):
         raise trial.exception_at(frame)
 
     def interrupt(number, frame):
-        trial.places.touch()
+        trial.is_interrupted = True
         os.kill(os.getpid(), signal.SIGINT)
 
     signal.signal(signal.SIGINT, signal.default_int_handler)
