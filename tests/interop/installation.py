@@ -132,9 +132,8 @@ def with_pip(user: User, source: str) -> None:
 
 def with_pipx(user: User, source: str) -> None:
     pipx = user.home / "tools/pipx/bin/pipx"
-    user.run(pipx, "install", source)
+    user.run(pipx, "install", "--preinstall", "pytest", source)
     try:
-        user.run(pipx, "inject", "quorate", "pytest")
         use_tool(user)
     finally:
         user.run(pipx, "uninstall", "quorate")
