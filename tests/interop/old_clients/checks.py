@@ -137,7 +137,7 @@ def outlives_retention(client: Client, cluster: Cluster, name: str) -> None:
     when their own time has come."""
     witness = f"{name}-witness"
     for topic in (name, witness):
-        cluster.create(topic, {"retention.ms": -1, "retention.basis": "timestamp"})
+        cluster.create(topic, {"retention.ms": -1, **cluster.by_timestamps})
     old = cluster.write(messages(name, ["old"], age_ms=2 * HOUR_MS))
     sent = produce(
         client, cluster.access, [(each, messages(name, range(5))) for each in client.codecs]

@@ -90,6 +90,9 @@ class Cluster:
     def __init__(self, brokers: _SaslBrokers) -> None:
         self._brokers = brokers
         self.access = Access(brokers.bootstrap())
+        is_kafka = isinstance(brokers, KafkaSystem)
+        self.by_timestamps = {} if is_kafka else {"retention.basis": "timestamp"}
+        """The settings with which a topic's retention counts from the records' timestamps."""
         self._admin = AdminClient({"bootstrap.servers": self.access.brokers}, logger=silent)
         self._producers: dict[str, Producer] = {}
         self._partitions: dict[str, int] = {}
