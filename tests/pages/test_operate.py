@@ -30,8 +30,10 @@ def test_upgrade(site):
     for machine in brokers:
         machine.run(f"cd {new}; export QUORATE_BOOTSTRAP={bootstrap}")
     for command in step.text.splitlines(keepends=True)[1:]:  # stop all, then install, ...
-        for machine in brokers:
-            follow(numbered(Block(command), machine), machine)
+        # On all machines at once, because a start waits for a majority.
+        typed = [each.type(numbered(Block(command), each).text) for each in brokers]
+        for process in typed:
+            assert process.wait() == 0, f"{command}{process.output}"
     for machine in brokers:
         machine.run(f"cd {former}")
         follow(numbered(step, machine), machine)
