@@ -20,7 +20,7 @@ def check_records(desk):
 
 
 def test_upgrade(site):
-    """The cluster begins with 0.9.0, so that there is a feature level to raise."""
+    """From 0.9.0 and feature level 10 in one step, back to the last release, and up again."""
     former = last_release(site.directory / "former")
     new = checkout(site.directory / "new")
     desk, brokers = deploy(site, released_code("d95f8d78", site.directory / "first"))
@@ -41,6 +41,7 @@ def test_upgrade(site):
     for machine in brokers:
         machine.run(f"cd {new}")
     with reading("operate/upgrade.md", desk) as page:
+        page.own = {"11: ": "10: ", "before 11": "before 10"}
         page.on_each("pip install", brokers)
     check_records(desk)
 
