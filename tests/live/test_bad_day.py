@@ -104,7 +104,7 @@ def test_bad_days_by_hand_and_by_a_seed(project: Path) -> None:
     }
     for name, text in tests.items():
         (project / name).write_text(text, encoding="utf-8")
-    done = run(project, *tests)
+    done = run(project, *tests, limit_s=len(tests) * PATIENCE_S)
     assert "2 failed, 6 passed, 1 warning" in done.stdout, done.stdout + done.stderr
     assert "test_too_short" in done.stdout.partition("warnings summary")[2]
     assert re.search(r"\d s  kill: nodes? \d.* killed\n +\d.* s  healed\n", done.stdout), (
