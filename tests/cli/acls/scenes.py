@@ -204,7 +204,12 @@ SCENES = {
     ),
     "registry serve": Scene("+ --listen 0 --timeout 3", nodes=0, serves=register),
     "console": Scene("+ --listen 0", nodes=0, serves=str, varies=NUMBERS),
-    "queue create QUEUE": Scene("+", check="config list --group QUEUE --changed"),
+    "queue create QUEUE": Scene(
+        "+",
+        # Unlike the administrator, a user becomes the owner.
+        check="config unset --group QUEUE errors.deadletterqueue.owner;"
+        "config list --group QUEUE --changed",
+    ),
     "queue create QUEUE --if-not-exists, if it exists": Scene(
         "+ --deliveries 2", QUEUE, "config list --group QUEUE --changed"
     ),
