@@ -84,6 +84,7 @@ def state(broker, topic, delay_topic):
         ("274debc7", True),
         ("3227806d", True),
         ("eb97fe19", True),
+        ("ea8644df", True),
     ],
 )
 def test_acls_and_a_half_delivered_delay_topic_are_restored_and_continued(

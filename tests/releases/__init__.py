@@ -34,6 +34,7 @@ RELEASES = (
     Release("0.10.0", "274debc7", 11),
     Release("0.11.0", "3227806d", 11),
     Release("0.12.0", "eb97fe19", 11),
+    Release("0.13.0", "ea8644df", 12),
 )
 
 
