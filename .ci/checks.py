@@ -14,8 +14,6 @@ same: the first as it prints, the next from its beginning when its turn has come
 on how soon brokers answer, and wait more: they have stages of their own.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import math

@@ -3,8 +3,6 @@
 Usage: quick.py [COMMIT]; a file is changed if it differs from where the branch left that commit.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import subprocess

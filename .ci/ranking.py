@@ -4,8 +4,6 @@ Three signs count, since each misses what another sees: how directly a test modu
 changed one, how near it lies in the tree, and how many rare words it shares with the changed lines.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections import Counter, defaultdict

@@ -1,7 +1,5 @@
 """A large consumer group of the new protocol: how soon it is stable, and what heartbeats cost."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Sequence
 

@@ -5,8 +5,6 @@ a real cluster's topic. The commands run on a tenth of DAYS and on all of them, 
 processor time is counted after the imports, and their memory is that of the whole process.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

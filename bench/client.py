@@ -3,8 +3,6 @@
 python -m bench.client '{"mode": "produce", "bootstrap": "127.0.0.1:9092", ...}'
 """
 
-from __future__ import annotations
-
 import json
 import math
 import os

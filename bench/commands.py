@@ -3,8 +3,6 @@
 One broker without fsync, so that the commands do most of the work. It needs SIZE of free disk.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Compaction: its speed and memory, and what it costs producers on the same machine."""
 
-from __future__ import annotations
-
 import os
 import random
 import subprocess

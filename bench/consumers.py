@@ -1,7 +1,5 @@
 """Consumer groups: members that come and die, commits, and a coordinator that loads."""
 
-from __future__ import annotations
-
 import json
 import select
 import subprocess

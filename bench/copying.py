@@ -7,8 +7,6 @@ most 1 GB. What a part has written is deleted before the next, so this needs a l
 times SIZE of free disk. MirrorMaker 2 needs Java and Maven.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -8,8 +8,6 @@ arrives once, and not early. Heap is a broker's anonymous memory at its peak, be
 empty delay topic.
 """
 
-from __future__ import annotations
-
 import re
 import tempfile
 import time

@@ -5,8 +5,6 @@ Both have their default settings, except where a row names others. A record's wa
 `produce` until the consumer has it. quorate and Apache Kafka run one after the other.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import struct

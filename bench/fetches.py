@@ -1,7 +1,5 @@
 """The cost of fetches from many idle partitions, with and without a session (KIP-227)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import closing
 

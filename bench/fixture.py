@@ -1,7 +1,5 @@
 """How soon the pytest fixture's brokers are ready, and what they take."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 import time

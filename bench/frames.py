@@ -1,8 +1,6 @@
 """Requests of the benchmarks: through the client, or as raw frames where it would be the slower
 part."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterable, Sequence
 from contextlib import closing

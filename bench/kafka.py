@@ -3,8 +3,6 @@
 quorate syncs before it acknowledges; Kafka leaves that to the operating system, as is its default.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path

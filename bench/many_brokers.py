@@ -7,8 +7,6 @@ their default intervals, but brokers catch up with the controller twice a second
 compactions. The figures are counts, whatever the machine. Only plain Python has calls.
 """
 
-from __future__ import annotations
-
 import cProfile
 import logging
 import re

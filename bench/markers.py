@@ -4,8 +4,6 @@ The markers are written with WriteTxnMarkers, since a million transactions would
 are what compaction leaves of transactions whose offsets were committed again later.
 """
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

@@ -8,8 +8,6 @@ every partition. Processor time and memory are sums over the brokers. Each clust
 process of its own, which runs today's code in the build in question.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

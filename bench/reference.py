@@ -1,7 +1,5 @@
 """What this machine does without a broker: round trips and transfers on loopback, writes, syncs."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

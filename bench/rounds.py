@@ -4,8 +4,6 @@ A JVM doubles its throughput in its first minutes. So every system first repeats
 until its figures stop improving, and those rounds are not counted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from itertools import count

@@ -22,8 +22,6 @@ faults: what clients see of a frozen, starved or killed broker, beside Apache Ka
 records: the CPU time of `quorate produce` and `consume` beside kcat (SET, BUILD, ROUNDS, SCALE).
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

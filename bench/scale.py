@@ -1,7 +1,5 @@
 """5,000 partitions with three replicas on three brokers: each figure beside its target."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 import time

@@ -6,8 +6,6 @@ core, of the median of RUNS runs in one process: a sweep runs thousands of seeds
 first, cold one counts no more than others.
 """
 
-from __future__ import annotations
-
 import cProfile
 import pstats
 import statistics

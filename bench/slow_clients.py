@@ -1,7 +1,5 @@
 """A near producer beside devices that upload slowly, on one broker of quorate and of Kafka."""
 
-from __future__ import annotations
-
 import os
 import resource
 import socket

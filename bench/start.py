@@ -1,7 +1,5 @@
 """How soon after the command `quorate dev` serves, and how much memory it takes."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

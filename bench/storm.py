@@ -4,8 +4,6 @@ One broker is killed, then the controller; `quorate dev` starts each again. What
 seconds from the kill.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

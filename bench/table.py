@@ -1,7 +1,5 @@
 """The lines that a benchmark prints."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

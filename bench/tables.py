@@ -7,8 +7,6 @@ could cause a full collection during the short loop. RECORDS and MEGABYTES chang
 The commands are measured as whole processes, with their imports.
 """
 
-from __future__ import annotations
-
 import gc
 import json
 import os

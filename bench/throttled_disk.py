@@ -1,7 +1,5 @@
 """How much of a disk's throughput Java's producer gets with its defaults. Needs root."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 import time

@@ -4,8 +4,6 @@ Prints the time `write_round` takes apart from the write itself, and what a stre
 group commits reaches on recycled files against files that grow. A few seconds, a few hundred MiB.
 """
 
-from __future__ import annotations
-
 import sys
 import tempfile
 import time

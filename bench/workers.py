@@ -3,8 +3,6 @@
 The producers run on the same machine, so they compete with the brokers for its cores.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

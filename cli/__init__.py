@@ -33,8 +33,6 @@ Rules:
 Start reading at `cli/main.py`.
 """
 
-from __future__ import annotations
-
 import sys
 
 if sys.platform == "win32":  # before any module that cannot be imported there

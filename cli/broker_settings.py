@@ -1,7 +1,5 @@
 """Loads a broker's settings, for all commands that start a broker or prepare its directory."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import TYPE_CHECKING

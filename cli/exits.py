@@ -1,7 +1,5 @@
 """Defines the exit codes of commands, and maps each kind of failure to one."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Final
 

@@ -5,8 +5,6 @@ must neither raise nor wait, because the caller may be in the middle of a write 
 log.
 """
 
-from __future__ import annotations
-
 import sys
 import traceback
 from collections.abc import Callable

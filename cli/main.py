@@ -1,7 +1,5 @@
 """The entry point of `quorate`: finds the command, runs it, and turns failures into exit codes."""
 
-from __future__ import annotations
-
 import gc
 import importlib
 import os

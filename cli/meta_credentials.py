@@ -1,7 +1,5 @@
 """Defines the TLS and user options of a key-value store's client, which are named as in etcdctl."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Stops a child process when its parent exits, which closes the pipe on the child's stdin."""
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

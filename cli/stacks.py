@@ -1,8 +1,6 @@
 """On SIGQUIT (`kill -QUIT`) a server writes the stack of each thread to stderr and continues, as a
 JVM does."""
 
-from __future__ import annotations
-
 import faulthandler
 import signal
 

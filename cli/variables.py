@@ -1,7 +1,5 @@
 """Names the environment variables that commands read, other than a broker's settings."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from partitions.clients.tools.client_settings import registries

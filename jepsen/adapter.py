@@ -10,8 +10,6 @@
   declares what must have happened in a valid run.
 """
 
-from __future__ import annotations
-
 from jepsen.checkers.expectations import Expects
 from jepsen.checkers.verdict import Verdict
 from jepsen.clients.client import Client, Failed, Unknown, Unsuitable

@@ -1,7 +1,5 @@
 """Checks a history file, which another program may have written, and stores a report on it."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Callable, Iterable

@@ -5,8 +5,6 @@
 Each answer is a JSON object with the number of occurrences of each anomaly.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Limits the time of blocking calls into code that the suite does not control."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -1,8 +1,6 @@
 """The names of faults, and their descriptions for people. A report needs these, and not the faults
 themselves, which import the systems under test."""
 
-from __future__ import annotations
-
 from ast import literal_eval
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress

@@ -1,8 +1,6 @@
 """Measures how fast the Jepsen tests detect each mutant (a deliberate bug in quorate): how many
 random seeds a simulation needs, or how many seconds a test with real processes needs."""
 
-from __future__ import annotations
-
 import builtins
 import time
 from collections import Counter

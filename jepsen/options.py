@@ -1,7 +1,5 @@
 """Options of a system's adapter: `quorate jepsen run --system-option NAME=VALUE`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from math import isfinite
 from typing import Any, Final, Generic, TypeVar, cast

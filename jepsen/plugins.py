@@ -1,7 +1,5 @@
 """Looks up systems and workloads by name, and imports a user's own from `module:attribute`."""
 
-from __future__ import annotations
-
 import sys
 from importlib import import_module
 from importlib.machinery import PathFinder

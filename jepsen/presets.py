@@ -5,8 +5,6 @@ A preset is a set of the command's options; options on the command line override
 between runs, so a failure sometimes only shows with another random seed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Serves all stored runs over HTTP: a list of them, their reports, histories and logs."""
 
-from __future__ import annotations
-
 import socket
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Creates, lists and reads the directories of stored runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path

@@ -4,8 +4,6 @@ A run's directory, such as `store/quorate-queue/TIME/`, holds its history, its v
 nodes' logs. A *figure* is a named statistic or remark in a verdict.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import shutil

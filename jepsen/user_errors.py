@@ -1,7 +1,5 @@
 """Validates a user's adapter or workload, and explains its mistakes in plain error messages."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager

@@ -1,8 +1,6 @@
 """Runs one client's operations in a real or simulated test: while faults are injected, then until
 the system has recovered, and finally to read all data back."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Hashable
 from math import inf

@@ -11,8 +11,6 @@ Methods, types and errors are those of `quorate.store.Store`, which runs on trio
 thread.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -12,8 +12,6 @@ Methods, types and errors are those of `quorate.store.Store`, which runs on trio
 thread. Any thread may call them.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence

@@ -10,8 +10,6 @@ becomes UNREADABLE. A handler's unexpected exception goes to the process's `Boun
 is answered with UNREACHABLE.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, NamedTuple
 

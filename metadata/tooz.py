@@ -14,8 +14,6 @@ No heartbeat is needed, because the connection keeps its leases alive. Shared lo
 supported. Neither is `get_member_info`, because the store has no timestamps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, contextmanager, suppress

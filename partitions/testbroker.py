@@ -7,8 +7,6 @@ program, so they import none of our packages by name: the program may have its o
 `cli`.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

@@ -1,7 +1,5 @@
 """Parses and formats addresses as users write them: `host:port`, with an IPv6 host in brackets."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import IPv6Address, ip_address
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Computes exponential backoff: the pause before a retry doubles with each failure."""
 
-from __future__ import annotations
-
 from typing import Generic, TypeVar
 
 N = TypeVar("N", int, float)

@@ -14,8 +14,6 @@ A *place* is a label for where an exception was caught, such as "request Produce
 Nothing here runs until something is raised.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field

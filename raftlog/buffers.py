@@ -1,7 +1,5 @@
 """Cuts lists of buffers, as `sendmsg` and `pwritev` take them, without copying their bytes."""
 
-from __future__ import annotations
-
 from raftlog.types import Buffer
 
 

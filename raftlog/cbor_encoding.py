@@ -5,8 +5,6 @@ which a handler may raise, and cbor2 then prints the exception and drops it: a p
 after SIGTERM. With an encoder for these types it does not ask. The bytes are the same.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final

@@ -5,8 +5,6 @@ every part of it and returns typed values. `pack` is the reverse, and checks the
 that other nodes can read whatever this one writes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field

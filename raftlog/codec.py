@@ -12,8 +12,6 @@ Rules:
 - A value that does not fit its field is an error of the caller: `encode` raises ValueError.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from struct import Struct
 from struct import error as StructError

@@ -7,8 +7,6 @@ A deadline that passed while the process was paused proves nothing yet. The inpu
 meanwhile is handled first, and the deadline is checked again when the timer next fires.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
 from heapq import heapify, heappop, heappush
 from typing import Final, Generic, TypeVar

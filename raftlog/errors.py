@@ -1,8 +1,6 @@
 """Defines raftlog's errors. An error's type tells which side is at fault, and its message what to
 do."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import IntEnum
 from typing import Final

@@ -5,8 +5,6 @@ the frame is buffered, so that a peer cannot make this node allocate memory for 
 sends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from struct import Struct
 from typing import Final

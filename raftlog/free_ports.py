@@ -1,7 +1,5 @@
 """Finds free ports on this machine, for local clusters, mainly in tests."""
 
-from __future__ import annotations
-
 import errno
 import os
 import random

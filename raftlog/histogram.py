@@ -4,8 +4,6 @@ Bucket bounds are powers of two, so a value's bucket follows from its number of 
 search or an allocation. There is one writer at a time; readers take a copy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -9,8 +9,6 @@ Nothing here runs until something is raised. And nothing may run the program's c
 raise in turn: even `isinstance` does, for example with a dead `weakref.proxy`.
 """
 
-from __future__ import annotations
-
 import _signal  # type: ignore[import-not-found]
 import re
 from dis import get_instructions

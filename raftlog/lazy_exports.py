@@ -4,8 +4,6 @@ Importing any module of a package runs the package's `__init__`. With lazy names
 needs an error class does not import the engine, so that `quorate dev` starts its brokers sooner.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from importlib import import_module
 

@@ -4,8 +4,6 @@ A thread does the writing. While the reader stalls, lines wait up to `WAITING_BY
 ones are dropped and counted. Whoever ends the process without Python's clean-up calls `flush`.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import select

@@ -7,8 +7,6 @@ These loggers never fail. The program's log may be on the very disk that is full
 reports a failure must not prevent the handling of that failure.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Callable

@@ -4,8 +4,6 @@ The envelope (group id, sender, addressee) belongs to the transport; a message h
 protocol needs. Every message carries the sender's term.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from raftlog.types import Entry, SnapshotMeta

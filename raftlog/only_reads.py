@@ -7,8 +7,6 @@ The traceback of a function that is compiled to C shows only its module and its 
 of one module that share a name are all marked or none is, which a test checks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TypeVar
 

@@ -15,8 +15,6 @@ events to a `Node`, takes its `Ready`, and then does the following:
 Steps 1, 2 and 4 need not wait for each other, but step 4 never reads past `commit`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple

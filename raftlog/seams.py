@@ -6,8 +6,6 @@ on a virtual clock and a virtual disk. All callbacks run on the one loop thread 
 each other: a callback runs to its end before the next one starts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from random import Random
 from typing import Protocol

@@ -6,8 +6,6 @@ GroupLog writes its own files at once and without fsync. Its `sync_job` makes th
 the segment of the write-ahead log that covers them is recycled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from typing import NamedTuple, Protocol, runtime_checkable

@@ -14,8 +14,6 @@ Release what a task holds in its `on_end`, and not in a `finally`. After a simul
 garbage collector would run that block at a time that no seed decides.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from functools import partial
 from typing import Any, Generic, TypeVar, overload

@@ -11,8 +11,6 @@ A threshold is a global of its module and not `Final`, which the compiler would 
 in the bodies of functions: a default argument or a derived constant would keep the usual value.
 """
 
-from __future__ import annotations
-
 
 def threshold(usual: int, *, tiny: tuple[int, ...]) -> int:
     """Return `usual`, the value for production. Simulations parse their replacements `tiny` from

@@ -1,7 +1,5 @@
 """Runs long work in time slices, so that it does not block the event loop."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice

@@ -7,8 +7,6 @@ Only the earliest bucket has a timer, which skips buckets that have become empty
 the process for nothing. For deadlines that move, see `raftlog.deadlines`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from heapq import heappop, heappush
 

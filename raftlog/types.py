@@ -4,8 +4,6 @@ state.
 All of them are immutable values, and independent of the meaning of an entry's payload.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from functools import lru_cache
 from typing import NamedTuple

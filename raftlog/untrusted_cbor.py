@@ -10,8 +10,6 @@ the memory for a frame is limited by its size and the allowed number of items.
 whose size was limited and whose checksum was verified.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, ClassVar, Final, NoReturn
 

@@ -4,8 +4,6 @@ A folder of a data directory may be a mount point, or a link to another disk. So
 free space names the folder that it writes to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 

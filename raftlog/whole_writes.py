@@ -6,8 +6,6 @@ But with PYTHONUNBUFFERED or `-u`, stdout and stderr have no buffer, and `print`
 without an error.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import select

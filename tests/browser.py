@@ -1,7 +1,5 @@
 """A real browser for tests: Chromium, driven by ChromeDriver (Debian's chromium-driver)."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

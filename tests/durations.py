@@ -1,7 +1,5 @@
 """Show where the last run of each step has spent its time, or renew `slow.txt` from that."""
 
-from __future__ import annotations
-
 import argparse
 from collections import defaultdict
 from collections.abc import Iterable

@@ -1,8 +1,6 @@
 """Tells how work grows: by the lines that it runs, or by a ratio of times where no steps can be
 counted, as in a regular expression."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import contextmanager
 from time import thread_time

@@ -1,7 +1,5 @@
 """The one contract that import-linter lacks: its own do not see a circle through an `__init__`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from graphlib import CycleError, TopologicalSorter
 

@@ -1,7 +1,5 @@
 """Interrupts a recovery at each of its disk calls, and again in its repetition."""
 
-from __future__ import annotations
-
 import os
 import zlib
 from collections import deque

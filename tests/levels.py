@@ -4,8 +4,6 @@ The markers `guard` and `soak` stand at the tests. The others are divided here. 
 the live ones and those of `slow.txt` as `slow`, which leaves them to `make guards`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cache
 from pathlib import Path

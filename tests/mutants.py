@@ -1,7 +1,5 @@
 """Plants a mistake in a function's source, to show that a test notices it."""
 
-from __future__ import annotations
-
 import inspect
 import sys
 import textwrap

@@ -1,7 +1,5 @@
 """Certificates of brokers: trustme's have no URIs, by which brokers know each other."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
 

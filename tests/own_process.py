@@ -3,8 +3,6 @@
 In pytest's process, they would also count the threads and the garbage of earlier tests.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from functools import cache, wraps
 from importlib import import_module

@@ -4,8 +4,6 @@ Each step has a file in `build/results`, with a line of JSON for each test. The 
 before a run, unless that is resumed.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterable

@@ -4,8 +4,6 @@ It follows Amazon's API reference, and takes GCS's XML API too. It looks at the 
 at signatures: `make interop` has a real server.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 Otherwise a package that cannot be installed would leave CI green without its tests.
 """
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """Cases of one test that CI shares with a slower level."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from random import Random
 

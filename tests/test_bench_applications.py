@@ -1,7 +1,5 @@
 """The benchmarks of groups and transactions do their work, at a small size."""
 
-from __future__ import annotations
-
 import signal
 
 import pytest

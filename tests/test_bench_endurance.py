@@ -1,7 +1,5 @@
 """`make endurance` tells growth from noise, and misses no lost record."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

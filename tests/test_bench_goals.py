@@ -1,7 +1,5 @@
 """The table of `make bench` judges in the right direction, and says what it has not measured."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

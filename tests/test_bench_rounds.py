@@ -1,7 +1,5 @@
 """Benchmarks count no round of a system that still gets faster."""
 
-from __future__ import annotations
-
 from bench.rounds import in_turn
 
 

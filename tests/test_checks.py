@@ -1,7 +1,5 @@
 """A level runs steps beside each other, shows them in order, and leaves none behind."""
 
-from __future__ import annotations
-
 import os
 import re
 import runpy

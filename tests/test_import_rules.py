@@ -1,7 +1,5 @@
 """Our contracts for import-linter find what they should, and the manual shows the layers."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """No test module is left out of CI unnoticed, and the lists of the levels name what exists."""
 
-from __future__ import annotations
-
 import runpy
 
 import pytest

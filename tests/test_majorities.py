@@ -4,8 +4,6 @@ Each function of `RULES` asks one rule whether the nodes `up` are a majority of 
 is a method gets a stub with only the fields that it reads.
 """
 
-from __future__ import annotations
-
 from types import SimpleNamespace as Stub
 from unittest.mock import MagicMock, patch
 

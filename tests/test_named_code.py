@@ -1,7 +1,5 @@
 """Modules and functions that are named in strings exist. No type checker follows those."""
 
-from __future__ import annotations
-
 import ast
 import pkgutil
 import re

@@ -1,7 +1,5 @@
 """`packaging/store`: a wheel of the store alone, built from a list of parts of this tree."""
 
-from __future__ import annotations
-
 import ast
 import subprocess
 import sys

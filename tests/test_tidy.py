@@ -1,7 +1,5 @@
 """The house rules that a linter does not know, held as tests. Failures list every offender."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """A test that hangs is named, and its fixtures are cleaned up."""
 
-from __future__ import annotations
-
 import runpy
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The plugin of `make quick`: it shares a number of seconds among the named test modules."""
 
-from __future__ import annotations
-
 import time
 from collections import deque
 

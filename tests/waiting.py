@@ -1,7 +1,5 @@
 """Waits for a condition on trio's clock and on a simulated one. `tests.live.waiting` blocks."""
 
-from __future__ import annotations
-
 import trio
 
 US = 1_000_000

@@ -1,7 +1,5 @@
 """How fast transactions are checked for cycles: a long history without one, as most are."""
 
-from __future__ import annotations
-
 from bench.checkers.long_runs import OPERATIONS, ROUND, SHIFTED, measure
 from tests.jepsen.checkers.transactions.store import Store
 

@@ -4,8 +4,6 @@ An operation is two lines. Checks include those that all workloads share. Operat
 size, so the speed is also given in values: numbers and texts in their results.
 """
 
-from __future__ import annotations
-
 import json
 import tempfile
 import time

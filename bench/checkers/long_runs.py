@@ -4,8 +4,6 @@ Generating millions of operations would take longer than checking them. So a rou
 written again and again, with other leading digits in its times, and in its keys or offsets.
 """
 
-from __future__ import annotations
-
 import resource
 import sys
 import tempfile

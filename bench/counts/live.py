@@ -1,7 +1,5 @@
 """Counts in three real brokers."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

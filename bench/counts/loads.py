@@ -1,7 +1,5 @@
 """The operations that are counted. They run on sockets and in a simulation alike."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

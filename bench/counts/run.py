@@ -1,7 +1,5 @@
 """The command that prints the counts."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import click

@@ -1,7 +1,5 @@
 """Counts in three simulated brokers: all but the event loop and the sockets."""
 
-from __future__ import annotations
-
 import gc
 import tracemalloc
 from collections import Counter

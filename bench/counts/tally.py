@@ -1,7 +1,5 @@
 """Counts what the brokers of this process do, with a profile function."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -4,8 +4,6 @@ The arguments are the kind of the planted leak, which may be empty, the data dir
 of the run in seconds, and then those of `quorate`.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from runpy import run_module

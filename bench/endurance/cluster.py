@@ -1,7 +1,5 @@
 """The suite's three brokers, with slow disks, short intervals, small caches and the store."""
 
-from __future__ import annotations
-
 import subprocess
 from collections import Counter
 from collections.abc import Mapping

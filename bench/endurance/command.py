@@ -1,7 +1,5 @@
 """The command line of a run."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -12,8 +12,6 @@ the run times a fixed computation throughout. It is inconclusive too if a verdic
 opposite one after a correction for that change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from statistics import median
 

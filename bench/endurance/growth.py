@@ -8,8 +8,6 @@ The files that retention keeps follow the pace of the workloads, which wait for 
 end of a dip is no growth, so their rise is also measured from the two windows before the half.
 """
 
-from __future__ import annotations
-
 from fnmatch import fnmatchcase
 from statistics import median
 from typing import Literal, NamedTuple

@@ -1,7 +1,5 @@
 """Plants a leak or a slowdown in a broker's process, which a run must find."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable

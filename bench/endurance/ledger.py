@@ -4,8 +4,6 @@ The suite's checkers keep a whole history and read all logs at the end, which is
 millions of records that retention deletes meanwhile.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from jepsen.checkers.verdict import Found, Verdict, collected

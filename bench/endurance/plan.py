@@ -1,7 +1,5 @@
 """The size of a run, and the intervals that follow from it."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from partitions.broker.replicas.preferred_leaders import CLIENTS_BACK_US

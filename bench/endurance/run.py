@@ -1,7 +1,5 @@
 """One run: all loads, the backup, the restarts and the samples, side by side."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """What the operating system counts of the processes and their files."""
 
-from __future__ import annotations
-
 import os
 import re
 import time

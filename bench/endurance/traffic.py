@@ -4,8 +4,6 @@ It is a process of its own, so that the other clients do not show in its latenci
 are the brokers and a `Plan` as JSON, and it prints a `Result`.
 """
 
-from __future__ import annotations
-
 import os
 import struct
 import sys

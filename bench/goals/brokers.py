@@ -3,8 +3,6 @@
 The client's ceiling is its rate against librdkafka's mock brokers, which run in its own process.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

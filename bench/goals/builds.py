@@ -1,7 +1,5 @@
 """The versions of our code that are measured, and the Python that runs them."""
 
-from __future__ import annotations
-
 import os
 import platform
 import subprocess

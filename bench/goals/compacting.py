@@ -1,7 +1,5 @@
 """The loads on compacted topics: producing into one, and compacting it."""
 
-from __future__ import annotations
-
 import re
 import time
 from functools import partial

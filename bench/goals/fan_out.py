@@ -1,7 +1,5 @@
 """One producer at a fixed rate, and consumer groups of librdkafka that each read every record."""
 
-from __future__ import annotations
-
 import os
 import threading
 import time

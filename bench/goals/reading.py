@@ -7,8 +7,6 @@ Every side gets the same batches. A fetch asks for a whole number of them: Kafka
 with a part of the next batch, which would be sent in vain, while quorate does not.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The rounds of a run, and the Markdown and JSON that are made of them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass, field

@@ -1,7 +1,5 @@
 """The table: what is measured, beside whom, and what is wanted."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial

@@ -1,7 +1,5 @@
 """The table's command: it starts the sides of each row, warms them up, and gives them turns."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

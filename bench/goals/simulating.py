@@ -3,8 +3,6 @@
 It also runs with the packages of an earlier commit, so it uses only what that has.
 """
 
-from __future__ import annotations
-
 import gc
 import json
 import sys

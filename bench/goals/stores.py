@@ -4,8 +4,6 @@ Each load has two figures: in the process of a member that does not lead, and th
 whose names begin with `api_`. etcd can only be called in one way, which counts for both.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The systems that take turns: each is started once, and measured while all others are idle."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 import time

@@ -1,7 +1,5 @@
 """The loads that whole programs put on three brokers: `quorate bench`, and Kafka's own tool."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Fills a cluster, and puts bursts of work on it. Each burst checks that its work was done."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The command: one system after the other is filled, warmed up, and measured."""
 
-from __future__ import annotations
-
 import signal
 import tempfile
 import time

@@ -3,8 +3,6 @@
 For each line of input it prints the longest time that a record has taken since the line before.
 """
 
-from __future__ import annotations
-
 import select
 import subprocess
 import sys

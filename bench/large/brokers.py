@@ -1,7 +1,5 @@
 """Brokers with default settings that are stopped, killed and started one by one."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -5,8 +5,6 @@ Three brokers without fsync. Each page is asked for once, when nothing of it is 
 processor time includes all else that they do meanwhile.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -5,8 +5,6 @@ while the broker is stopped; the last ones go through it. Before each start, its
 from the page cache.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import suppress

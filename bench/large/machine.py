@@ -1,7 +1,5 @@
 """What the machine allows while a row runs, whatever the brokers do."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator, Sequence

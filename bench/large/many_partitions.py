@@ -4,8 +4,6 @@ The cluster *serves* when every broker names a leader for every partition. Leade
 99% of each topic's partitions are led by their preferred replicas.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 quorate and Apache Kafka have three brokers each, and take turns once they are warm.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections import deque

@@ -4,8 +4,6 @@ Each replaying consumer is a process with librdkafka's default settings and part
 Before each pass it drops their files from the page cache, so every byte comes from the disk.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import select

@@ -1,7 +1,5 @@
 """The sizes of a run, and its figures beside the wanted ones."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """Runs the rows one after the other, each in a temporary directory of its own."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -6,8 +6,6 @@ processes are not affected. With version 1 of cgroups, only the writes of the pr
 are limited, not those that the kernel begins. That needs root.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -6,8 +6,6 @@ except around the probes. So the scrub must be off, and whoever reads further th
 from a probe finds damage, which takes the replica offline.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from random import Random, SystemRandom

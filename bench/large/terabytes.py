@@ -4,8 +4,6 @@ The files are `sparse_segments`, so the scrub is off. Each look-up is the first 
 a start without page cache.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from bench.frames import ask

@@ -3,8 +3,6 @@
 Then the same producer, with disks that take much less than it offers.
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import ExitStack
 from pathlib import Path

@@ -5,8 +5,6 @@ messages and has 16 workers acknowledge each. Only RabbitMQ's workers are not to
 stored. Needs Go, Java and Maven, and RabbitMQ.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

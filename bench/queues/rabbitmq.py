@@ -1,7 +1,5 @@
 """Three RabbitMQ nodes on this machine, for quorum queues (Debian's package `rabbitmq-server`)."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """`python -m bench.records`."""
 
-from __future__ import annotations
-
 from bench.records.run import main
 
 main()

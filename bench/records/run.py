@@ -4,8 +4,6 @@ It needs kcat and jq, and 3 GB of free disk. One broker runs without fsync, and 
 Each command's time includes its start. The two sides take turns, and the best round counts.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import resource

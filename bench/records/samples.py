@@ -1,7 +1,5 @@
 """Two unlike sets of JSON records, each with an Avro schema."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Any, Final, NamedTuple

@@ -3,8 +3,6 @@
 NUMBER is the count of records to read, or the schema id to write. No code of quorate is imported.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from io import BytesIO

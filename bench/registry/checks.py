@@ -1,7 +1,5 @@
 """What `confluent.value.schema.validation` costs producers."""
 
-from __future__ import annotations
-
 from confluent_kafka import Producer
 
 from bench.cluster import BenchCluster, client, delete_topics, topic_on

@@ -1,7 +1,5 @@
 """Requests over several connections at once, each with one in flight."""
 
-from __future__ import annotations
-
 import selectors
 import socket
 import time

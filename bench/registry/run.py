@@ -1,7 +1,5 @@
 """Fills the topic, starts a registry on it, and prints the figures."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

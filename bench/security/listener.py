@@ -3,8 +3,6 @@
 Connections between brokers are always plain.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any

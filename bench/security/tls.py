@@ -1,7 +1,5 @@
 """What TLS costs: the same brokers and the same client, with and without it in turn."""
 
-from __future__ import annotations
-
 import os
 import socket
 import ssl

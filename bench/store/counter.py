@@ -5,8 +5,6 @@
 answers each line of its input, `once SECONDS` or `burst CALLS`, with JSON.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

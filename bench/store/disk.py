@@ -6,8 +6,6 @@ The store is eight tenths full, and its history takes the rest of the quota. The
 after each write, until five times the quota, and at least 400 MiB, are written.
 """
 
-from __future__ import annotations
-
 import sys
 import tempfile
 import time

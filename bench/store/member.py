@@ -5,8 +5,6 @@ It also runs with the packages of the last release, so it imports only their pub
 no other module of `bench`.
 """
 
-from __future__ import annotations
-
 import gc
 import json
 import os

@@ -9,8 +9,6 @@ which it waited for a core, and in processor time. The bounds are 1.3 x the quot
 ms.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

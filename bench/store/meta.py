@@ -4,8 +4,6 @@ etcd's own Go client over gRPC, which turns to all three members, calls etcd and
 for etcd's clients. `bench.goals` measures puts and gets with these.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

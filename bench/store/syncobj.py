@@ -4,8 +4,6 @@ Three members of each on this machine. PySyncObj writes nothing to the disk here
 so ours is measured with and without that.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

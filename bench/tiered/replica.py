@@ -1,7 +1,5 @@
 """The time until a new replica of one large partition is in sync, before and after tiering."""
 
-from __future__ import annotations
-
 import os
 import time
 from pathlib import Path

@@ -4,8 +4,6 @@ The list is written into the stopped broker's log, as the entries of a restore. 
 exist: a start does not read them.
 """
 
-from __future__ import annotations
-
 import time
 from functools import partial
 from pathlib import Path

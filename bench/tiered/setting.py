@@ -1,7 +1,5 @@
 """The sizes of a run, and a cluster with an S3 server."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager

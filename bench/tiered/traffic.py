@@ -1,7 +1,5 @@
 """Producers while segments are uploaded, and consumers that replay from a store 50 ms away."""
 
-from __future__ import annotations
-
 import json
 import os
 import select

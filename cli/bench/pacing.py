@@ -4,8 +4,6 @@ The schedule is fixed at the start. A record that cannot be sent when it is due 
 possible, and its latency still begins when it was due.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from math import inf
 from typing import Final, Literal

@@ -1,7 +1,5 @@
 """Render a benchmark's result as one HTML file with plots, which needs no scripts or network."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from math import ceil, floor, log10
 from typing import Final

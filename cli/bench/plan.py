@@ -1,7 +1,5 @@
 """Describe a benchmark run, and generate or load the values of its records."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Mapping, Sequence

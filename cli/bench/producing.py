@@ -1,7 +1,5 @@
 """Drive librdkafka's producer at full speed, for `quorate bench` and the project's benchmarks."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from itertools import cycle

@@ -3,8 +3,6 @@
 Each leader has its own thread and client, with one fetch in flight that waits for no other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from typing import Final

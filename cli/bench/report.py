@@ -4,8 +4,6 @@ Rates are medians of the trials. Percentiles cover the records of all trials tog
 median of percentiles would hide a stall.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise

@@ -3,8 +3,6 @@
 A repetition is called a *trial* in the output, and a *round* in the code.
 """
 
-from __future__ import annotations
-
 import os
 import struct
 import sys

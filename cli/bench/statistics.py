@@ -1,7 +1,5 @@
 """Summarize any number of measurements in constant memory."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from math import ceil, log

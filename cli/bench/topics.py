@@ -1,8 +1,6 @@
 """Provide the topic that `quorate bench` writes to: a temporary topic, or one that the user named,
 which is never deleted."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """`quorate apply` creates the topics, queues, delay topics and schemas that a file declares."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """`quorate broker can-stop` checks whether the cluster can do without a broker right now."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

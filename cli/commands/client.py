@@ -1,7 +1,5 @@
 """`quorate client` shows who uses the cluster, and how much."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 import time

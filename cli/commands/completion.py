@@ -1,7 +1,5 @@
 """`quorate completion` prints the scripts with which shells complete `quorate` commands."""
 
-from __future__ import annotations
-
 import click
 
 

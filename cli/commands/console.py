@@ -1,7 +1,5 @@
 """`quorate console` serves the web console, which shows and manages a cluster in a browser."""
 
-from __future__ import annotations
-
 import gc
 import re
 from contextlib import closing

@@ -1,7 +1,5 @@
 """`quorate consume`: print records, from given partitions or as a member of a consumer group."""
 
-from __future__ import annotations
-
 import re
 import sys
 from typing import Any

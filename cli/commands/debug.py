@@ -1,7 +1,5 @@
 """`quorate debug`: collect diagnostics for a problem report."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Commands that print records share the option `--decode`, which uses the schema registry."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

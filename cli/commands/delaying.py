@@ -4,8 +4,6 @@ Each option adds a header with the due time, and redirects the records to the de
 topic.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """`quorate log` shows the replicas on the brokers' disks, and dumps and verifies their files."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Iterable, Iterator, Mapping

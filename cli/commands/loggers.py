@@ -1,7 +1,5 @@
 """`quorate broker loggers` shows and changes the log levels of running brokers."""
 
-from __future__ import annotations
-
 import click
 
 from cli.input.completion import complete_brokers

@@ -1,7 +1,5 @@
 """`quorate mirror`: keep this cluster a copy of another one, and take over from it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any

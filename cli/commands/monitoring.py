@@ -1,7 +1,5 @@
 """`quorate monitoring` prints alerting rules for Prometheus, and dashboards for Grafana."""
 
-from __future__ import annotations
-
 import click
 
 from cli.monitoring.alerts import RUNBOOK, as_yaml, rule_file

@@ -1,7 +1,5 @@
 """`quorate produce`: send lines as records."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterable, Iterator

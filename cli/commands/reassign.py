@@ -4,8 +4,6 @@ They are `quorate topic reassign`, and `quorate broker decommission`, `replace`,
 `remove`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -5,8 +5,6 @@ the REST API, and is imported when the registry starts, so that the other comman
 registry's libraries.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """`quorate schema` lists, registers, checks and deletes the schemas of a schema registry."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """`quorate security` reports what is unprotected in a running cluster."""
 
-from __future__ import annotations
-
 import click
 
 from cli.exits import ExitCode

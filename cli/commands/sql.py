@@ -1,7 +1,5 @@
 """`quorate sql` runs a DuckDB query on this machine, with topics as its tables."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import nullcontext
 from functools import partial

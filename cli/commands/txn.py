@@ -1,7 +1,5 @@
 """`quorate txn` lists and describes producers' transactions, and aborts those that hang."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Awaitable, Callable, Mapping

@@ -1,7 +1,5 @@
 """`quorate user` manages the users who authenticate with SCRAM, and their passwords."""
 
-from __future__ import annotations
-
 import secrets
 from contextlib import suppress
 from typing import Any

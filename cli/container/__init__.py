@@ -10,5 +10,3 @@ then formats the directory.
 waits until the broker can stop safely, or until `uninstall` finds the Helm chart gone. `kubernetes`
 reads a label of the pod's node.
 """
-
-from __future__ import annotations

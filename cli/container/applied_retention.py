@@ -5,8 +5,6 @@ declared value only shortens a retention if it has changed since. The record is 
 directory, because nothing else outlives a container.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -6,8 +6,6 @@ cluster with the declarations, because an operator's later change would then mak
 unhealthy.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -8,8 +8,6 @@ A volume that is emptied later gets a new id, which matches no initial voter. So
 lost its data cannot vote for a controller, and must be admitted by an existing one.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple

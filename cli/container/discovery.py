@@ -1,8 +1,6 @@
 """Find a container's cluster by querying the other containers, which all use the same admin
 port."""
 
-from __future__ import annotations
-
 import re
 import socket
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Reads a label of a node from Kubernetes' API server, as the service account of a pod."""
 
-from __future__ import annotations
-
 import json
 import re
 import socket

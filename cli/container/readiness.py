@@ -4,8 +4,6 @@ The check is a new process every few seconds, inside the broker's CPU limit, and
 its cost. So this module uses a blocking socket, and imports neither trio nor the broker.
 """
 
-from __future__ import annotations
-
 import json
 import socket
 import tempfile

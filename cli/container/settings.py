@@ -4,8 +4,6 @@ In rising precedence, these are the image's defaults, a file, and the `KAFKA_*` 
 variables.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 import socket

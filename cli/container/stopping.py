@@ -4,8 +4,6 @@ The stop can also be reserved with the controller, so that no other container st
 time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 from typing import Any, Final

@@ -5,8 +5,6 @@ DNS shows that without any permission. But a name server that is failing may als
 exists, so it is believed only while it still resolves the API server's Service.
 """
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Check whether a container's data directory is empty, and format it."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import secrets

@@ -1,8 +1,6 @@
 """Make a container with an empty data volume wait until it can join a cluster, or create a new
 cluster with `bootstrap`."""
 
-from __future__ import annotations
-
 import secrets
 import signal
 from collections.abc import Callable

@@ -1,8 +1,6 @@
 """Implements the operations of `quorate backup`. Each returns the data that the command also prints
 as JSON."""
 
-from __future__ import annotations
-
 import dataclasses
 import os
 from collections.abc import Callable, Collection, Iterable

@@ -1,7 +1,5 @@
 """The operations of `quorate mirror`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace

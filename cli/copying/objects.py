@@ -1,7 +1,5 @@
 """Opens the object store of a backup, with the same backends as tiered storage."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Iterator, Sequence

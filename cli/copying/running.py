@@ -1,7 +1,5 @@
 """Runs a copier on trio, and provides its clients, error handling, progress lines and metrics."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import signal

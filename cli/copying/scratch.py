@@ -1,7 +1,5 @@
 """Keeps the object listings of a long backup history in a temporary file, to save memory."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 import weakref

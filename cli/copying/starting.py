@@ -1,8 +1,6 @@
 """Tunes a process for copying. This module has few imports, so that it can be loaded before the
 copier."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,8 +1,6 @@
 """Saves the brokers' key-value store to a backup, and restores it. The store has its own port,
 which the brokers' settings name."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Collect each broker's view of the cluster for the debug bundle, over the Kafka protocol."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Coroutine
 from functools import partial

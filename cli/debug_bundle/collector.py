@@ -1,7 +1,5 @@
 """Collects all parts of the bundle, the most useful first."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import closing
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Hold the files of a debug bundle within their size limits, and write them as an archive."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """Describe consumer groups as `quorate group describe` does."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

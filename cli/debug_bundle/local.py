@@ -2,8 +2,6 @@
 meta.properties, a listing of its data directory, any corruption found there, and the end of its
 application log."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Finds brokers' files on this machine: from `quorate dev`, directories and settings files."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Iterable
 from dataclasses import dataclass, replace

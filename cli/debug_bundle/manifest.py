@@ -1,8 +1,6 @@
 """Build the bundle's manifest, which lists versions, the machine, and included and missing
 files."""
 
-from __future__ import annotations
-
 import os
 import platform
 import sys

@@ -1,7 +1,5 @@
 """Read the health and metrics pages of brokers' admin ports, with limits on time and memory."""
 
-from __future__ import annotations
-
 import ssl
 import time
 from collections.abc import Iterable, Iterator

@@ -5,8 +5,6 @@ A datagram has a command and a broker's id, or the word `TELL`, which changes no
 is always the state of each broker's process, as JSON.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 KILL, PAUSE, RESUME, RESTART, START = COMMANDS = ("kill", "pause", "resume", "restart", "start")

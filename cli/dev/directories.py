@@ -1,7 +1,5 @@
 """Prepares the brokers' directories: configuration files, and formatting on the first start."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Define the options of the `quorate dev` supervisor, and the command that starts a broker."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

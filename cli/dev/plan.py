@@ -1,7 +1,5 @@
 """A plan lists a dev cluster's brokers, ports and directories, and is stored with its data."""
 
-from __future__ import annotations
-
 import json
 import secrets
 from collections.abc import Collection

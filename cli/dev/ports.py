@@ -1,7 +1,5 @@
 """Checks that ports are free, and finds the processes that use them."""
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

@@ -1,7 +1,5 @@
 """`quorate dev` writes a ready file, which gives scripts the cluster's addresses and processes."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Mapping

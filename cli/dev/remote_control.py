@@ -1,8 +1,6 @@
 """The web console uses this module to ask `quorate dev` to kill, pause or restart a broker.
 `cli.dev.controls` defines the commands."""
 
-from __future__ import annotations
-
 import json
 import socket
 from contextlib import suppress

@@ -3,8 +3,6 @@
 The files are created once, in the directory `security` of the cluster.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from cli.dev.plan import BrokerPlan, DevPlan

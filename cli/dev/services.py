@@ -4,8 +4,6 @@ A service costs nothing until it is used. Its port is open from the start, but i
 starts at the first connection, and inherits the socket.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

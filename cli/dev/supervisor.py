@@ -1,7 +1,5 @@
 """Runs the brokers as processes: starts, watches, restarts and stops them."""
 
-from __future__ import annotations
-
 import json
 import signal
 import socket

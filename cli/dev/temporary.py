@@ -6,8 +6,6 @@ lock, and the next `quorate dev` removes the directories whose file is unlocked.
 kept on purpose, for its logs or as --data-dir, has no lock file.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

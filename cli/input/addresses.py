@@ -1,7 +1,5 @@
 """Defines click's types for options that take one address or a list of addresses."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

@@ -4,8 +4,6 @@ A user waits for the result, so each response of the cluster gets less than a se
 silently complete nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Iterable
 from typing import TYPE_CHECKING, Any, TypeVar
 

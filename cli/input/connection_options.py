@@ -1,7 +1,5 @@
 """Reads a command's connection options, which `partitions.clients.tools.destination` resolves."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager

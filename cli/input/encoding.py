@@ -4,8 +4,6 @@ A parameter takes any bytes only if its type says so: a path, `click.UNPROCESSED
 `takes_bytes`. Its command gets them back with `os.fsencode`.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Accepts a topic's or group's name as an argument, or with `--topic` or `--group` as in Kafka."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from typing import Any, TypeVar

@@ -3,8 +3,6 @@
 They are real but hidden options, so code that walks the command tree still finds them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 

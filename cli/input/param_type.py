@@ -1,7 +1,5 @@
 """Provides a `ParamType` that accepts a type argument, which click's own does only since 8.4."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

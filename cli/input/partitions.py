@@ -1,7 +1,5 @@
 """click's type for some partitions of a topic."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

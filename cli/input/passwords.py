@@ -1,7 +1,5 @@
 """Reads a new password without showing it."""
 
-from __future__ import annotations
-
 import sys
 from typing import Final
 

@@ -1,7 +1,5 @@
 """click's types for paths. `metadata.input.files` reads the files."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

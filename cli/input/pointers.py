@@ -5,8 +5,6 @@ says what to type instead. So does every habit that would delete or reconfigure 
 kind is part of the tree of commands, so help and completion do not offer them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from copy import copy
 from itertools import takewhile

@@ -6,8 +6,6 @@ They add no space after a `name=` that still needs its value, and fish gets the 
 not only the text before its first comma.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from typing import Any

@@ -3,8 +3,6 @@
 The help shows a type's name, which is the unit assumed for a bare number.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Define the alerting rules for Prometheus. Each Prometheus job is one cluster or one store."""
 
-from __future__ import annotations
-
 import json
 from typing import Any, Final, NamedTuple
 

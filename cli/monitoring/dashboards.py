@@ -1,7 +1,5 @@
 """Define the Grafana dashboards, and generate their JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 

@@ -4,8 +4,6 @@ Every metric in a query must be written with braces, as in `up{}`, so that the f
 insert a `job="..."` matcher.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Final
 

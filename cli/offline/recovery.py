@@ -5,8 +5,6 @@ Forcing makes a surviving replica (a *copy*) the only voter of a Raft group that
 majority.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Print the output of `quorate cluster recover`, with all its warnings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """`quorate cluster recover --restored-as` prepares a directory restored from a disk snapshot."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from random import SystemRandom
 from typing import Any, NamedTuple

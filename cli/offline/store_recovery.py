@@ -1,8 +1,6 @@
 """`quorate meta recover` makes a surviving replica the only Raft voter of the key-value store,
 after a majority of its members is permanently lost."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`quorate meta user reset-root` replaces a lost root password of the key-value store."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

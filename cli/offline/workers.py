@@ -1,8 +1,6 @@
 """Finds the directories of a machine's further workers (`broker.workers`), which lie inside the
 first worker's."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Conditions on the fields of a key or a value, such as `customer.country=DE` or `key.id>7`."""
 
-from __future__ import annotations
-
 import math
 import operator
 import re

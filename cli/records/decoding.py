@@ -1,7 +1,5 @@
 """Decodes keys and values by their registered schemas, for `quorate consume --decode`."""
 
-from __future__ import annotations
-
 from functools import cache, lru_cache, partial
 from typing import Final
 

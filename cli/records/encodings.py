@@ -1,7 +1,5 @@
 """Represents bytes as text or in JSON, for the commands that print keys and values."""
 
-from __future__ import annotations
-
 import base64
 import binascii
 from collections.abc import Callable

@@ -5,8 +5,6 @@ A key or value is searched as it is stored, and as people read it: decoded by it
 without escapes, or as a number. Regular expressions are RE2's, whose time is linear in the text.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import typing

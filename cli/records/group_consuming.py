@@ -1,7 +1,5 @@
 """Prints records as a member of a consumer group, with librdkafka."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from functools import partial

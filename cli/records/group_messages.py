@@ -1,7 +1,5 @@
 """Converts the messages of a librdkafka consumer to the records that filters and printers take."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import groupby
 from operator import itemgetter, methodcaller

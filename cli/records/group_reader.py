@@ -1,7 +1,5 @@
 """Reads as a member of a consumer group, and commits only printed records."""
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator

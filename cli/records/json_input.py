@@ -4,8 +4,6 @@ A key or value that is an object, a list or a number is copied from the line and
 keeps its digits, and takes no more memory than its bytes.
 """
 
-from __future__ import annotations
-
 import binascii
 import json
 import re

@@ -3,8 +3,6 @@
 The broker would refuse the whole batch of such a record, and with it the good lines around it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cached_property
 from typing import Final

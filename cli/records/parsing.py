@@ -1,7 +1,5 @@
 """Parses lines of text as records. `json_input` parses lines of JSON."""
 
-from __future__ import annotations
-
 import base64
 import binascii
 from collections.abc import Callable, Iterator, Mapping

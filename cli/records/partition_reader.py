@@ -1,7 +1,5 @@
 """Reads the records that `quorate consume` selects, without a consumer group."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 

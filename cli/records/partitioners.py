@@ -1,7 +1,5 @@
 """Hashes keys as the common producers do, and finds the one that has placed a topic's keys."""
 
-from __future__ import annotations
-
 import struct
 import zlib
 from collections.abc import Callable, Iterable, Mapping

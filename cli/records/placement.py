@@ -3,8 +3,6 @@
 Compaction works within a partition, so a value or tombstone in another one replaces nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field

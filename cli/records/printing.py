@@ -1,7 +1,5 @@
 """Filters, counts and prints the records that a command has read."""
 
-from __future__ import annotations
-
 import sys
 from typing import Protocol
 

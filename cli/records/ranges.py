@@ -1,7 +1,5 @@
 """Finds the offsets that `quorate consume` reads: from an offset, between times, or the last N."""
 
-from __future__ import annotations
-
 import heapq
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator

@@ -1,7 +1,5 @@
 """Converts keys and values to readable forms, which the console shows and filters search."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Final

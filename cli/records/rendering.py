@@ -4,8 +4,6 @@ A printer works on many records at once: it makes a list for each field, and fil
 call.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Applies the console's record filter to the records of `quorate consume`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

@@ -1,8 +1,6 @@
 """Streams a query's result as a table, JSON, CSV or Parquet. DuckDB formats the values, so that no
 digits are lost."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Speeds up the start of `quorate sql` by skipping library work that a query never needs."""
 
-from __future__ import annotations
-
 import gc
 import os
 import sys

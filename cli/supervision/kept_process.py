@@ -1,7 +1,5 @@
 """Keeps one broker's process running: starts it, restarts it, and stops it at the end."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Starts brokers as processes."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Mapping, Sequence

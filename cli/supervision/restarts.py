@@ -1,7 +1,5 @@
 """Decide how long to back off before a broker is restarted, and when to give up."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from raftlog.backoff import pause_after

@@ -5,8 +5,6 @@ command get the terminal, which it keeps until it exits. So prompts come one at 
 reaches no other command.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

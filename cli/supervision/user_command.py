@@ -7,8 +7,6 @@ process group would not do: a separate group would take the terminal from the co
 `timeout`, `setsid` and shells leave their group.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 import selectors

@@ -1,7 +1,5 @@
 """Serializes JSON in which a Decimal is a number with all its digits, as in a decoded record."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -8,8 +8,6 @@ SIGTERM is handled because `timeout`, containers and systemd send it. A consumer
 without leaving its group would keep its partitions until its session times out.
 """
 
-from __future__ import annotations
-
 import signal
 import threading
 from types import FrameType

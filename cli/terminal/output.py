@@ -7,8 +7,6 @@ Everything that commands print passes through here, and control characters are e
 clients choose many of the names.
 """
 
-from __future__ import annotations
-
 import errno
 import io
 import os

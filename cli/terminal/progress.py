@@ -1,7 +1,5 @@
 """Tells the user when no broker is reachable, and when one is again."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable
 

@@ -5,8 +5,6 @@ Every worker has an admin port of its own on loopback. All are queried at once, 
 `WORKER_S`, which is shorter than Prometheus's usual scrape timeout.
 """
 
-from __future__ import annotations
-
 import json
 import socket
 import ssl

@@ -3,8 +3,6 @@
 They use the protocol of sd_notify(3), as under systemd (`partitions.broker.server.host.systemd`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing, suppress
 

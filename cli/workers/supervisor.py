@@ -1,8 +1,6 @@
 """Supervise the broker processes (*workers*) that `broker.workers` runs on this machine, until a
 signal arrives or all have failed for good."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import AsyncIterator, Mapping, Sequence

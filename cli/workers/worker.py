@@ -1,8 +1,6 @@
 """Describe a *worker*: one of the several broker processes that `quorate broker start` runs on one
 machine when `broker.workers` is set."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Service discovery: registers a service, and prints who is up and who leads, without polling."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Awaitable, Callable

@@ -9,8 +9,6 @@
 Arguments: the HTTP port, the address of this member, and the addresses of the others. Requests read
 the flags from a local view, so they are fast, and work even without a majority of the processes."""
 
-from __future__ import annotations
-
 import sys
 
 import quorate.store

@@ -4,8 +4,6 @@ Acknowledged writes are recorded in a file. At the end, each process prints how 
     python killed_in_turn.py                    # with quorate
     ENGINE=pysyncobj python killed_in_turn.py   # with PySyncObj's engine"""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

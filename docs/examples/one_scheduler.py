@@ -7,8 +7,6 @@
 Arguments: the address of this member, and those of the others. Kill the process that prints:
 another one continues its work when the lease of the lock has expired."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -7,8 +7,6 @@
 Arguments: the service's name, the address of this member, and the addresses of the others. If a
 process is killed, its service disappears when the lease expires."""
 
-from __future__ import annotations
-
 import sys
 
 import quorate.store

@@ -1,7 +1,5 @@
 """Runs all generators: `make generate`."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`python -m docs.generators.apis` prints docs/reference/apis.md, from the registry."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable
 from typing import Any

@@ -3,8 +3,6 @@
 Helm reads no file outside of a chart. Its templates replace the two placeholders in the rules.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

@@ -3,8 +3,6 @@
 `tests/cli/acls/test_table.py` runs each row with exactly its ACLs, and then without each of them.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

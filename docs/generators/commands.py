@@ -1,7 +1,5 @@
 """`python -m docs.generators.commands` prints docs/reference/cli.md, from the commands."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterator
 

@@ -4,8 +4,6 @@ docs/reference/apis.md.
 A test checks that these are exactly the codes that the broker can return.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from partitions.protocol.errors import ErrorCode

@@ -1,7 +1,5 @@
 """Renders metrics for the pages that list them."""
 
-from __future__ import annotations
-
 from raftlog.metrics.metric import Metric, Section
 
 

@@ -1,7 +1,5 @@
 """`python -m docs.generators.metrics` prints docs/reference/metrics.md, from the table."""
 
-from __future__ import annotations
-
 import sys
 
 from partitions.broker.ops.exported_metrics import SECTIONS, WORKERS

@@ -1,7 +1,5 @@
 """`python -m docs.generators.settings`: docs/reference/configuration.md, from the table."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Mapping
 

@@ -1,7 +1,5 @@
 """`python -m docs.generators.store_metrics` prints docs/reference/store-metrics.md."""
 
-from __future__ import annotations
-
 import sys
 
 from metadata.store.metrics.table import FAULTS, SECTIONS

@@ -6,8 +6,6 @@ once. Versions older than kio's are in `OLDER`. A test checks that the files are
 types are written afterwards, by `wire_stubs`.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import importlib
 import json

@@ -5,8 +5,6 @@ editors read them; the classes that run are built by `partitions.protocol.wire.m
 checks that the stubs are up to date.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from partitions.protocol.wire.schema import WireField, WireSchema, load_schema

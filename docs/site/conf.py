@@ -4,8 +4,6 @@ The source folder is the repository's root, so that a relative link means the sa
 a checkout. Links to source files become downloads.
 """
 
-from __future__ import annotations
-
 import builtins
 import inspect
 import re

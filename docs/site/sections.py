@@ -1,7 +1,5 @@
 """A Sphinx extension that writes the text of every section, in which `scorer.js` searches."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from collections.abc import Iterator

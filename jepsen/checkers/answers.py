@@ -4,8 +4,6 @@ The other checkers mostly read results alone. They would not notice a transactio
 its reads, or a read that returns another key than the one that was asked for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 

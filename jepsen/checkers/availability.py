@@ -9,8 +9,6 @@ in which clients hang and none is served counts too (`stalls`), but never makes 
 Simultaneous faults share a row of the report, because each of them may have caused the outage.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple

@@ -8,8 +8,6 @@ A system that ignores transfers keeps the total too. Reads may be stale, so that
 it has tested nothing.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Set
 from typing import Any

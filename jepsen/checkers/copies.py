@@ -14,8 +14,6 @@ At the end, a process polls all keys from the beginning. Only records that it fi
 All sends and polls must agree on the record at each offset.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import chain, pairwise

@@ -4,8 +4,6 @@ A checker finds nothing in a history whose writes or reads all failed, or whose 
 Jepsen's checker for this is stats.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator
 from typing import Final
 

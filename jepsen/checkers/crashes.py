@@ -1,7 +1,5 @@
 """Finds nodes that stopped by themselves. Disk faults are a valid reason to stop."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, Final
 

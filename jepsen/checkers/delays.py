@@ -20,8 +20,6 @@ Leaders' clocks may be wrong, so a record counts as early in two cases:
   that brokers report.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

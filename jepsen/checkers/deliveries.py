@@ -12,8 +12,6 @@
 The types are Kafka's: see `AcknowledgeType`. All times are line numbers in the history.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable
 from typing import Any, Final

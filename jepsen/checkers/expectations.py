@@ -1,7 +1,5 @@
 """How a workload declares its operations, and what a meaningful run must achieve."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final

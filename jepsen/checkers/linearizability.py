@@ -4,8 +4,6 @@ The order of the lines in the history is the only clock. `linearization_search` 
 `models` the semantics of the objects.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

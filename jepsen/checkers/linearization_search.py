@@ -25,8 +25,6 @@ The problem is NP-complete, so the number of steps is limited. A step is one cal
 Progress earns further ones, so that a long history is no harder than a short one.
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections import defaultdict
 from collections.abc import Iterable

@@ -8,8 +8,6 @@ A lock that expires may have two holders at the same time, because a paused hold
 that it has lost the lock. So this is a separate anomaly.
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections import Counter
 from collections.abc import Iterable, Iterator

@@ -8,8 +8,6 @@ Histories are as long as their runs, so the values of operations are not kept, a
 for a poll that continues at the next offset with known records.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator

@@ -3,8 +3,6 @@
 A model is a function from one state to the next. States are hashable and immutable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from typing import Any, Final

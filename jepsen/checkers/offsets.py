@@ -26,8 +26,6 @@ For example, the commit of 7 completes at line 10, and a fetch that begins at li
 commit of 8 that runs from line 15 to line 20 was then lost.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator

@@ -21,8 +21,6 @@ be there. They were sent before its completion, so the final read has passed the
 that was sent later. Otherwise it has to wait for them.
 """
 
-from __future__ import annotations
-
 from bisect import bisect, bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator

@@ -6,8 +6,6 @@ reads, conditional writes such as compare-and-set, and the operations of workloa
 declare which ones are writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -6,8 +6,6 @@
 - `delete` `subject` deletes it for good. Only subjects whose schema is in no other one are deleted.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Iterator
 from math import inf

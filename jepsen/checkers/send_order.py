@@ -4,8 +4,6 @@ its partition that was acknowledged before its send began.
 The order of a single producer's records is checked by `checkers.queue`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

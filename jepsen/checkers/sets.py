@@ -16,8 +16,6 @@ A set may pass all this and still not be `linearizable`. Then the first impossib
 as "misplaced".
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Sized

@@ -12,8 +12,6 @@ acknowledged. So a delivery only counts in one of these cases:
   answered itself.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from itertools import pairwise

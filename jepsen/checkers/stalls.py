@@ -4,8 +4,6 @@ A client that hangs in a read or in a compare-and-set cannot begin a write. So f
 which `availability` follows for each key, miss an outage in which all clients hang that way.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping
 from typing import Final
 

@@ -9,8 +9,6 @@ Even and odd keys have a partition each. The record at an offset never changes, 
 most one offset. Values are unique.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 

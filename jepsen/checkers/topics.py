@@ -6,8 +6,6 @@ A `look` returns the state of all topics on one broker. Brokers learn of changes
 only the last look of each process counts.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Any, Final

@@ -10,8 +10,6 @@ allowed. A dequeue with an unknown outcome may have consumed a message. If it do
 it explains the absence of any one.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from typing import Any, Final

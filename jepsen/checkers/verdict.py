@@ -1,7 +1,5 @@
 """The verdict that a checker returns, and how verdicts are combined."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 The bounds hold for all nodes together: a history does not say which one was a leader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from math import inf

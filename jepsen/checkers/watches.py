@@ -10,8 +10,6 @@ After the last change, processes watch until they have its revision. Until one h
 unknown; one that watches in vain for a long time has lost the rest.
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator

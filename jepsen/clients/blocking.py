@@ -1,7 +1,5 @@
 """Runs asynchronous clients over blocking sockets in live runs, where each one has a thread."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Iterable
 from contextlib import closing
 from typing import Any, Final, TypeVar

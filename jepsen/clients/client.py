@@ -1,7 +1,5 @@
 """The interface of a workload's client, and the exceptions that report an operation's outcome."""
 
-from __future__ import annotations
-
 from typing import Any, Protocol
 
 

@@ -1,8 +1,6 @@
 """Clients that write to a delay topic, which holds records until they are due, and read the target
 topic to which it then delivers them. `jepsen.checkers.delays` describes the operations."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta

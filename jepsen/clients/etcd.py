@@ -1,7 +1,5 @@
 """Clients for etcd's keys, watches and lock, over the HTTP and JSON interface of its nodes."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import socket

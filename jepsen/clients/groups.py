@@ -1,7 +1,5 @@
 """Clients for the workload `offsets`: members of one consumer group."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """A client that produces and consumes with librdkafka, the most common Kafka client library."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Mapping, Sequence

@@ -3,8 +3,6 @@
 An adapter implements `Keys` for its system; the clients of the workloads are shared.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, Protocol

@@ -4,8 +4,6 @@ Each learns that it has lost the lock only as a user's program would: a task is 
 checks `is_held`, and the child of `quorate meta lock` is killed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import selectors

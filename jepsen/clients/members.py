@@ -1,7 +1,5 @@
 """Members of consumer groups that send JoinGroup, SyncGroup and the other requests themselves."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -15,8 +15,6 @@ Each producer also retries its last batch after the acknowledgement, as if that 
 broker that stores this retry, or refuses it as out of order, ends up with a duplicate.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final

@@ -1,8 +1,6 @@
 """Clients that run the workloads on PostgreSQL. Each operation is one transaction, never
 retried."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import psycopg

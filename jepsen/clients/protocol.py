@@ -5,8 +5,6 @@ never retry, so the history has every response. They are coroutines, so they run
 and in simulations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Sequence
 from typing import Final
 

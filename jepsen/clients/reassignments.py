@@ -1,7 +1,5 @@
 """The admin requests behind the faults that move partitions and leaderships between brokers."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from random import Random
 from typing import Final

@@ -1,8 +1,6 @@
 """A client that uses Redis streams as logs: a send adds an entry, and a poll reads the next
 ones."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Final

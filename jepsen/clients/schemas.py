@@ -1,7 +1,5 @@
 """A client of a schema registry's REST API, for the workload `schemas`."""
 
-from __future__ import annotations
-
 import http.client
 import json
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Clients that consume as members of a share group. Each request goes to one partition's leader."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Clients for the keys, watches and locks of quorate's key-value store."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from typing import Any, Final

@@ -5,8 +5,6 @@ returns if a broker is paused at that time. In a separate process, this blocks n
 signal ends it.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Clients of a compacted topic: a table with the latest value of each key."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

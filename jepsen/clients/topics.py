@@ -1,7 +1,5 @@
 """A client that creates, changes, deletes and lists topics through one broker, without retries."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """A client for Kafka's transactions, whose sends and polls take effect together or not at all."""
 
-from __future__ import annotations
-
 import json
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 An adapter implements `Changing` for its system; the rest is shared.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from queue import Empty, Queue

@@ -11,5 +11,3 @@ Only `python -m jepsen.mutants` starts processes with such a disk.
 Other programs cannot be changed like that. Their data directories become `volumes`: file systems in
 images, which `mounts` shuts down without a flush.
 """
-
-from __future__ import annotations

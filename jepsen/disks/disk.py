@@ -1,8 +1,6 @@
 """Injects faults into the disk of one node: errors, power loss, flipped bits and truncated
 files."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Holds the failing disks of all nodes of a system."""
 
-from __future__ import annotations
-
 import shutil
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Fault flags of a disk, in a few bytes of memory that two processes share."""
 
-from __future__ import annotations
-
 import mmap
 from pathlib import Path
 from typing import Final

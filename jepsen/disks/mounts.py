@@ -5,8 +5,6 @@ this process and its descendants, a loop device detaches itself when its last us
 caller's image needs no name. All failures are OSError.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import fcntl

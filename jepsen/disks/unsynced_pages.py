@@ -6,8 +6,6 @@ but never lists a synced one: a page without an entry counts as synced, and a re
 write any page back early.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Power loss for any program: each node's data directory is a file system of its own."""
 
-from __future__ import annotations
-
 import logging
 import os
 import shutil

@@ -9,8 +9,6 @@ Each fault checks whether it had an effect, and returns that as `evidence`. `inc
 reasons why the faults of a run have tested too little.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from random import Random
 from types import MappingProxyType

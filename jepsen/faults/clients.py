@@ -1,7 +1,5 @@
 """Faults that kill or pause the clients that run in processes of their own."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from jepsen.clients.subprocess_client import SubprocessClient

@@ -1,7 +1,5 @@
 """Faults of wall clocks, which must not affect elections or acknowledgements."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from jepsen.checkers.wall_clocks import DRIFT_EVERY_S

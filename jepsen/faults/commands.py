@@ -1,8 +1,6 @@
 """The fault `command`, which the suite does not implement itself: it calls a method of the system's
 adapter, which may run a shell command that the user has supplied."""
 
-from __future__ import annotations
-
 from random import Random
 
 from jepsen.faults.processes import NodeFault

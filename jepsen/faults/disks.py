@@ -1,7 +1,5 @@
 """Full, slow and failing disks, power loss, and damaged files."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection
 from typing import Any, ClassVar, Final

@@ -1,8 +1,6 @@
 """Decides whether an injected fault had an effect, and summarizes that for the results of the test
 run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 

@@ -1,8 +1,6 @@
 """The messages that explain why a test is inconclusive because its faults were not injected or had
 no effect. Each one advises the user what to change."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 

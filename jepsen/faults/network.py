@@ -1,7 +1,5 @@
 """Faults that cut links, or make them lossy or slow. `SHAPES` selects the affected links."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from itertools import cycle

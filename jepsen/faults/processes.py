@@ -1,7 +1,5 @@
 """Faults that kill, pause and restart nodes."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection
 from random import Random

@@ -1,7 +1,5 @@
 """The fault that reassigns partitions to other nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from contextlib import suppress
 from typing import Any

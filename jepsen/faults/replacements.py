@@ -1,7 +1,5 @@
 """The fault that replaces a member of the cluster by a new, empty one."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from jepsen.clients.client import Failed, Unknown

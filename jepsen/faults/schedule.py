@@ -1,8 +1,6 @@
 """Defines the base class of faults, and the schedules that say when each is injected. The usual
 schedule repeatedly injects a random subset of the faults that the user has selected."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from math import inf
 from random import Random

@@ -1,7 +1,5 @@
 """Selects the nodes that a fault affects."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping
 from contextlib import suppress
 from random import Random

@@ -1,7 +1,5 @@
 """The fault that transfers leadership between healthy nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Any
 

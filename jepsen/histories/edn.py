@@ -7,8 +7,6 @@ ignored: `#jepsen.history.Op{...}` is read as a map, and `#object[...]`, frequen
 list. Only the fields of `Op` and Jepsen's log of rebalances are kept.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator

@@ -4,8 +4,6 @@ Jepsen's `index` is the line number, counted from 0. Keys of maps become strings
 of other programs may have more fields, which are ignored, or be one array of operations.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from difflib import get_close_matches

@@ -1,7 +1,5 @@
 """Completes the histories of other programs, which omit what their own checkers do not need."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 

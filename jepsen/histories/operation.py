@@ -5,8 +5,6 @@ The fields are Jepsen's. An operation completes as `ok`, `fail` (it certainly ha
 at a time, and none after an `info`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from math import inf
 from operator import itemgetter

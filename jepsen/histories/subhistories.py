@@ -1,8 +1,6 @@
 """Pairs up a history's invocations and completions for the checkers of sets, locks and offsets,
 which compare operations by their positions in the history instead of their times."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from operator import itemgetter
 from typing import Any, NamedTuple

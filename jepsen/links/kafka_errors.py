@@ -5,8 +5,6 @@ Responses are built by the broker's code, which is imported only when an error i
 takes as long as the start of a broker.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from copy import copy
 from functools import partial

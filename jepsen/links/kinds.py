@@ -1,8 +1,6 @@
 """Selects how a test injects network faults on one machine: with network namespaces or with TCP
 proxies."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """The interface of network links between nodes, and of faults on them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from pathlib import Path
 from threading import Lock

@@ -5,8 +5,6 @@ closes, so nothing remains even if this process is killed. Packets are dropped i
 without an error for either side. ARP passes, as if a router answered it.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

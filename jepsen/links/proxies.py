@@ -6,8 +6,6 @@ separately, and in one direction only. Where loopback has only one IPv4 address,
 listen on ::1, and proxies on 127.0.0.1.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 from collections.abc import Callable, Iterable, Iterator, Mapping

@@ -8,8 +8,6 @@ A cut loses no data: connections stay open, and transmit the data after the heal
 are accepted during a cut, and served after the heal if the client still waits.
 """
 
-from __future__ import annotations
-
 import logging
 import random
 import socket

@@ -3,8 +3,6 @@
 A relay does no I/O: the proxy has the sockets and the clock.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final, NamedTuple, Protocol
 

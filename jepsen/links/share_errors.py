@@ -4,8 +4,6 @@ The broker still gets the request, without what fails, because it counts the ses
 Closing the session, as for Fetch, would release the member's records.
 """
 
-from __future__ import annotations
-
 from copy import copy
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Gives each call of a run into its adapter a deadline. `threaded_client` has those of clients."""
 
-from __future__ import annotations
-
 import logging
 import signal
 import threading

@@ -9,8 +9,6 @@ A correct system may keep its leader across a partial cut, such as a bridge. If 
 only such faults, it is enough that one lasts for the adapter's `failover_s`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Hashable, Mapping, Sequence
 from contextlib import suppress
 from math import inf

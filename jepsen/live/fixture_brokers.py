@@ -6,8 +6,6 @@ name and its arguments: `["a1", "fail_next", "Produce", "NOT_ENOUGH_REPLICAS", 1
 a line with `END_OF_INPUT`.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The brokers of the pytest fixture `kafka` in tests with faults."""
 
-from __future__ import annotations
-
 import secrets
 import time
 from collections.abc import Callable, Mapping, Sequence

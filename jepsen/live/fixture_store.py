@@ -1,7 +1,5 @@
 """The key-value store behind the pytest fixture `metadata_store`, with faults on request."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager

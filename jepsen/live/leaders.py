@@ -1,7 +1,5 @@
 """Asks an adapter for its leaders, without depending on an answer."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """Injects faults according to a schedule, and heals them."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from random import Random

@@ -3,8 +3,6 @@
 That line changes no verdict: whoever only kills nodes has not asked for a test of partitions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Checks the history during a run, in another process, so that clients are not delayed."""
 
-from __future__ import annotations
-
 import json
 import logging
 import subprocess

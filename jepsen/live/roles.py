@@ -6,8 +6,6 @@ writers wait at the one that is cut off, and nothing is written that its reads c
 writers then join with new connections, which find the new leader.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 WRITERS: Final = 5

@@ -1,7 +1,5 @@
 """Runs the clients of a workload during faults; after the final heal, they read all data."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """Calls an adapter's blocking client in a thread of its own, with a deadline."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future

@@ -12,8 +12,6 @@ jepsen run --mutant NAME` starts its nodes in this way, and marks the results.
 Bugs that only simulations of single Raft groups can have are in the tests of these simulations.
 """
 
-from __future__ import annotations
-
 from jepsen.mutants import (
     compaction,
     delays,

@@ -6,8 +6,6 @@ Each NAME is a mutant. DIRECTORY holds the fault flags and undo logs of a
 `jepsen.disks.disk.NodeDisk`.
 """
 
-from __future__ import annotations
-
 import builtins
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Deliberate bugs in log compaction."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant

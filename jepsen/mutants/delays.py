@@ -1,8 +1,6 @@
 """Deliberate bugs in delay topics, which hold records until they are due and then deliver them to a
 target topic, and in how the target detects repeated deliveries."""
 
-from __future__ import annotations
-
 from operator import attrgetter
 from typing import Any
 

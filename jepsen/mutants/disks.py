@@ -1,8 +1,6 @@
 """Deliberate bugs in storage: syncs, checksums, and the handling of full, slow and damaged
 disks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from typing import Any

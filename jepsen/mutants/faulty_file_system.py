@@ -4,8 +4,6 @@ File names are durable immediately, as if every change of a directory were synce
 lose them (`raftlog.testing.disk`).
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import time

@@ -1,8 +1,6 @@
 """Deliberate bugs in restoring a cluster from disk snapshots, and in detecting brokers that run on
 a copy of a data directory."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant

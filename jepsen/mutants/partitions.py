@@ -1,7 +1,5 @@
 """Deliberate bugs that clients can see in partitions, topics and metadata."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant

@@ -1,7 +1,5 @@
 """Deliberate bugs in the reassignment of replicas, and in changes of a Raft group's voters."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,8 +1,6 @@
 """Deliberate bugs in a broker's recovery at startup, and in bringing back replicas that a storage
 error has taken offline."""
 
-from __future__ import annotations
-
 from jepsen.mutants.histories import store_no_timelines
 from jepsen.mutants.table import Patch, mutant
 from partitions.broker.assembly import directory

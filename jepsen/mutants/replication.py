@@ -1,7 +1,5 @@
 """Deliberate bugs in Raft's replication, commits and reads."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant

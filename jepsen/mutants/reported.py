@@ -3,8 +3,6 @@
 They measure the live workloads: `trials.REPORTED` runs each with the default faults.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant

@@ -1,7 +1,5 @@
 """Deliberate bugs in how partition leaders serve share groups and write dead letters."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant

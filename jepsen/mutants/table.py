@@ -1,7 +1,5 @@
 """The registry of all mutants (deliberate bugs), and the decorator that adds one to it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import wraps
 from typing import Any, Final, NamedTuple, Protocol

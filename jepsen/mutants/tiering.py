@@ -1,7 +1,5 @@
 """Deliberate bugs in tiered storage."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from crc32c import crc32c

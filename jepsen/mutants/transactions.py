@@ -1,7 +1,5 @@
 """Deliberate bugs in Kafka transactions."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant

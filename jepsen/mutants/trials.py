@@ -6,8 +6,6 @@ faults reveal a bug with fewer than about a third of the seeds, it gets a script
 `jepsen.simulated.scripts`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final, Literal, NamedTuple
 

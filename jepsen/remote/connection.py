@@ -1,8 +1,6 @@
 """Connects to one machine over SSH, starts the suite's agent there, and calls the agent's
 methods."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

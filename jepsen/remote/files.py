@@ -1,7 +1,5 @@
 """Copies an adapter's local files to a remote machine, and translates their paths."""
 
-from __future__ import annotations
-
 import os
 import re
 import stat

@@ -1,8 +1,6 @@
 """Starts and controls a node on another machine, by calling the test's helper program there over
 SSH."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Describes the remote machines of a run and how to log in to them, and parses their addresses."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

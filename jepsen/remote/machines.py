@@ -1,7 +1,5 @@
 """Implements `Links` between remote machines, with a firewall on each that drops packets."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Formats the anomalies of a verdict, as lines for a terminal and as a section of the report."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 from xml.etree.ElementTree import Element

@@ -1,8 +1,6 @@
 """Writes the folder that a user sends to the makers of a system: what explains a verdict, in plain
 text, without secrets and without the nodes' data."""
 
-from __future__ import annotations
-
 import platform
 import re
 import sys

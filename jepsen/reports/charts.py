@@ -1,7 +1,5 @@
 """Draws SVG charts that have a time axis, and show the faults in the background."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from math import floor, log10
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Draws the transactions of an anomaly from top to bottom, with the edges of their cycle."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import islice
 from typing import Any, Final

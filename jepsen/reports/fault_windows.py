@@ -1,7 +1,5 @@
 """Extracts from a history the periods in which each fault was in force."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 

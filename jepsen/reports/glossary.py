@@ -1,7 +1,5 @@
 """Explains the name of each anomaly in one line, for reports and the terminal."""
 
-from __future__ import annotations
-
 from typing import Final
 
 _CYCLES: Final = {

@@ -4,8 +4,6 @@ Each run is a suite. Its first case fails if the run is invalid, and has an erro
 unknown or the run broke off. Each kind of fault is a case too, skipped if it never had an effect.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Explains lost writes: when each was acknowledged, during which fault, and who missed it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 from xml.etree.ElementTree import Element

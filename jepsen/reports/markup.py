@@ -1,7 +1,5 @@
 """Builds HTML and SVG as element trees, so that all text is escaped on output."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from typing import Any, Final

@@ -5,8 +5,6 @@ A description of transactions has their times and processes as fields. Other des
 sentences, which have them as text: `process 3's send at 0.921302 s`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, NamedTuple

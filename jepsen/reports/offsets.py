@@ -4,8 +4,6 @@ In a correct log, the points form a rising line. A value that was seen at severa
 offset that was seen with several values, is red.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Names and colours for the outcomes of runs and operations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 from xml.etree.ElementTree import Element

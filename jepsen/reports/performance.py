@@ -1,7 +1,5 @@
 """Plots and summarizes the latency and the rate of a history's operations."""
 
-from __future__ import annotations
-
 from array import array
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Assembles the HTML report of one run from its results and its history."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

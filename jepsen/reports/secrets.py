@@ -1,7 +1,5 @@
 """Removes secrets from the files of a run before they leave the user's hands."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

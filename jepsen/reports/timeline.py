@@ -1,7 +1,5 @@
 """Draws the lines of a history from top to bottom, with a column for each client."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import islice

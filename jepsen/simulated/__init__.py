@@ -20,8 +20,6 @@ could differ between two runs depends on the seed, so runs are reproducible to t
 - The folder `swarm` mixes all of it, as `draw` chooses for each seed.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from jepsen import workloads

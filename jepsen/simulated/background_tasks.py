@@ -1,8 +1,6 @@
 """Tasks that scenarios run beside their faults: they delete records, move partitions, pause
 clients, or check the leaders that clients see."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from random import Random

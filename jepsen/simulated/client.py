@@ -1,8 +1,6 @@
 """Simulated Kafka clients that send and poll records on virtual time. A client's producer is
 idempotent with one batch at a time, idempotent and pipelined, or not idempotent with `acks=1`."""
 
-from __future__ import annotations
-
 from itertools import groupby
 from operator import itemgetter
 from random import Random

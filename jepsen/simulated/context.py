@@ -1,7 +1,5 @@
 """The state that the clients of a simulated run share: the brokers, the clock and the history."""
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Mapping

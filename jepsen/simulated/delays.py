@@ -2,8 +2,6 @@
 deliver them to a target topic. It has the scenario's faults and broker settings, and a task that
 reassigns the partitions of both topics."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from random import Random
 from typing import Final

@@ -4,8 +4,6 @@
 A test fails if a fault, a workload or a topic setting is missing here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from random import Random
 from types import MappingProxyType

@@ -4,8 +4,6 @@ possible there.
 Faults of processes, network links and wall clocks share their code with the tests of real clusters.
 """
 
-from __future__ import annotations
-
 import errno
 from random import Random
 from typing import Any, ClassVar, Final

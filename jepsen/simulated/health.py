@@ -5,8 +5,6 @@ those reports must be right. A replica that counts as in sync must have every en
 committed more than LAG_MAX_US ago.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Iterator
 from typing import Final

@@ -1,8 +1,6 @@
 """Defines a simulated Kafka client that sends and polls records on virtual time, and can consume as
 a member of a consumer group."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any

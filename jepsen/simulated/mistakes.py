@@ -8,8 +8,6 @@ A run has at most one of these faults. It also needs the simulated operators (`o
 restore the broker's replicas afterwards.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import AsyncIterator, Callable, Iterator

@@ -10,8 +10,6 @@ no broker may have exited, and nothing may be stuck: every reassignment complete
 quorum has the requested voters, and every partition accepts a record.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """The plan of a simulated run. The same plan gives the same run, to the byte."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from random import Random

@@ -5,8 +5,6 @@ The coordinator must never fence such a member, and after the faults it must ass
 to it again.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 from typing import Final

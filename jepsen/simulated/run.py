@@ -4,8 +4,6 @@ The last checks compare all replicas of each partition, in memory and on disk. A
 operations could not reveal that they differ.
 """
 
-from __future__ import annotations
-
 from collections.abc import Coroutine, Iterator
 from contextlib import aclosing
 from random import Random

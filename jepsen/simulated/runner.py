@@ -1,8 +1,6 @@
 """Runs one simulated test as its `SimulationPlan` (workload, faults and seed) describes, and checks
 the result."""
 
-from __future__ import annotations
-
 import traceback
 from collections.abc import Sequence
 from dataclasses import dataclass

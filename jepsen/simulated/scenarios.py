@@ -1,8 +1,6 @@
 """Defines the scenarios of `quorate jepsen simulate`: named schedules of faults, each with a
 purpose and perhaps a background task."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from random import Random
 from types import MappingProxyType

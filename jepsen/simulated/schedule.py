@@ -3,8 +3,6 @@
 Each fault has its own random numbers, so omitting one does not change the others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from random import Random
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ Each script works with any seed, on a topic of its own, while the workload's cli
 five brokers, 4 and 5 can fail without harm to the metadata quorum.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final

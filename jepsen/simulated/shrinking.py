@@ -5,8 +5,6 @@ with each fault omitted in turn.
 thousands of inputs instead of a few faults.
 """
 
-from __future__ import annotations
-
 from jepsen.histories.operation import HEAL, NEMESIS
 from jepsen.simulated.runner import RunOutcome, simulate
 

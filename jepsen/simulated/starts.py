@@ -4,8 +4,6 @@ offline replicas, or is not found by its peers.
 None of these may cost a record or a replica.
 """
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any, Final
 

@@ -1,8 +1,6 @@
 """Checks that the brokers' embedded key-value store stays linearizable while the voters change,
 with the workload `register`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Any, Final

@@ -1,8 +1,6 @@
 """Saves the results of simulated tests on disk, in the same directory as the results of tests
 against real systems."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs many simulations in parallel processes."""
 
-from __future__ import annotations
-
 import builtins
 import gc
 import signal

@@ -1,8 +1,6 @@
 """Applies faults to the brokers, network links and clocks of a simulated cluster, through the same
 interfaces that tests of real clusters use."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Iterable, Iterator
 from functools import partial
 from random import Random

@@ -5,8 +5,6 @@ Beside the workload, consumers replay partitions from their start, records are d
 move, and another topic is created and deleted. `partitions.testing.tiering` has the checks.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 from random import Random

@@ -1,8 +1,6 @@
 """Defines a simulated Kafka client that runs on virtual time, and does its sends in Kafka
 transactions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import groupby
 from operator import itemgetter

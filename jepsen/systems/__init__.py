@@ -11,8 +11,6 @@ are child processes. `brokers` extends it for Kafka's protocol, with `kafka_clie
 - Others: `postgres` and `redis`.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from jepsen.plugins import PluginTable

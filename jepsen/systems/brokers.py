@@ -1,7 +1,5 @@
 """The base class of brokers that speak Kafka's protocol: quorate's and Apache Kafka's."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
 from functools import cached_property, partial

@@ -1,7 +1,5 @@
 """Gives single nodes a wrong wall clock through LD_PRELOAD; the machine's clock stays right."""
 
-from __future__ import annotations
-
 import shutil
 import struct
 import subprocess

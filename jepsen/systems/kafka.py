@@ -1,7 +1,5 @@
 """The adapter for Apache Kafka in KRaft mode, where each broker is also a controller."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import closing

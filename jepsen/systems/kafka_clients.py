@@ -1,7 +1,5 @@
 """Creates the clients of all workloads for brokers that speak Kafka's protocol."""
 
-from __future__ import annotations
-
 import json
 import secrets
 from collections.abc import Iterator, Mapping, Sequence

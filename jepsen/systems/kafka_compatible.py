@@ -1,7 +1,5 @@
 """The adapter for any broker with Kafka's protocol, given by shell commands or by its addresses."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import subprocess

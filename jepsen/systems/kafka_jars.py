@@ -1,8 +1,6 @@
 """Fetches Kafka's jars with Maven, as `kafka_jars.xml` lists them, and runs Kafka's command-line
 tools."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The adapter for a single PostgreSQL server, at any of its isolation levels."""
 
-from __future__ import annotations
-
 import secrets
 import shlex
 import signal

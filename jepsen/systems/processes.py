@@ -1,7 +1,5 @@
 """The base class of systems whose nodes are processes, here or on other machines."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The adapter for a cluster of quorate's brokers."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

@@ -1,7 +1,5 @@
 """The base class of systems whose nodes run `quorate`, as released or with deliberate bugs."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

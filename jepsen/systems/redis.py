@@ -1,7 +1,5 @@
 """The adapter for Redis in its usual setup: a primary, replicas, and Sentinels for failover."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from importlib.util import find_spec
 from pathlib import Path

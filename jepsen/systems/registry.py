@@ -1,7 +1,5 @@
 """The adapter for two instances of quorate's schema registry, on a cluster of its brokers."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from functools import cached_property

@@ -1,7 +1,5 @@
 """The adapter that tests the locks of quorate's key-value store, through each of its APIs."""
 
-from __future__ import annotations
-
 import json
 import socket
 from functools import cached_property

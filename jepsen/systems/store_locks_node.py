@@ -4,8 +4,6 @@ Each line of a connection is an operation of the workload `lock`. The response i
 whether it has succeeded, and the token or the reason.
 """
 
-from __future__ import annotations
-
 import json
 import socket
 import sys

@@ -1,8 +1,6 @@
 """The adapters that test a small program written for the Raft library PySyncObj. It runs either on
 PySyncObj itself, or on quorate's compatible replacement, `metadata.syncobj`."""
 
-from __future__ import annotations
-
 import json
 import socket
 from contextlib import suppress

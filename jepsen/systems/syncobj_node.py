@@ -10,8 +10,6 @@ and so is the response, `["ok", result]` or `["unknown", reason]`. `["leads"]` a
 node is the leader.
 """
 
-from __future__ import annotations
-
 import faulthandler
 import json
 import signal

@@ -1,7 +1,5 @@
 """The interface of a system under test."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Hashable, Mapping, Sequence
 from pathlib import Path
 from random import Random

@@ -13,8 +13,6 @@ Workloads are pure: the operations depend on the seed, and `jepsen.live` or a si
 them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -3,8 +3,6 @@
 Each topic belongs to one process, so its expected state is known without a search.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from random import Random

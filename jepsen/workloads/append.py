@@ -1,7 +1,5 @@
 """Transactions that append to lists and read them, to test serializability."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import ClassVar, Final
 

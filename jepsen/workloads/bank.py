@@ -1,7 +1,5 @@
 """Transfers between accounts, and reads of all balances."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from random import Random
 from typing import ClassVar, Final

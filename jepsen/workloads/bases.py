@@ -1,7 +1,5 @@
 """Base classes that several workloads share."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 from typing import ClassVar, Final

@@ -1,7 +1,5 @@
 """Members of a consumer group copy records from one topic to another."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A counter that clients add to and read, and a generator of unique ids."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from random import Random
 from typing import ClassVar, Final

@@ -1,8 +1,6 @@
 """The workload `delay`: clients write records to a delay topic, which holds them until they are
 due, cancel some of them, and read the target topic to which the rest are delivered."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from math import inf
 from random import Random

@@ -1,7 +1,5 @@
 """Computes the verdict on a whole history, in the same way for live runs, simulations and files."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, islice

@@ -5,8 +5,6 @@ process at the node that the fault aims at, and that process keeps it until afte
 happens at every other fault of a kind, because the lock must also change hands during faults.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from math import inf
 from random import Random

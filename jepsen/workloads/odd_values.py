@@ -1,8 +1,6 @@
 """Explains why a checker has failed to read a history: either an operation's value is malformed, or
 the history was recorded with a different workload."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 No records are sent or polled: committed offsets do not depend on them.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from random import Random

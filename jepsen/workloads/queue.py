@@ -7,8 +7,6 @@ A write can cure a broker that hides records, or has left a transaction open. So
 logs get no more records once a fault has begun, and the final reads find them as it left them.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace

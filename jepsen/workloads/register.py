@@ -1,7 +1,5 @@
 """Registers with reads, writes and compare-and-set."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from random import Random
 from typing import ClassVar, Final

@@ -1,7 +1,5 @@
 """Transactions that write registers and read them: Elle's rw-register, and Jepsen's long fork."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from random import Random
 from typing import ClassVar, Final

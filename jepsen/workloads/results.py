@@ -8,8 +8,6 @@ the shape but does not answer its request is an anomaly (`jepsen.checkers.answer
 prints the table of docs/jepsen/adapters.md.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple

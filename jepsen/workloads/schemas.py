@@ -4,8 +4,6 @@ Now and then a process registers a schema in a subject of its own, and deletes i
 must not be given out again.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from random import Random

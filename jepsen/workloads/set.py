@@ -1,7 +1,5 @@
 """Elements are added to a set, and all elements are read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from random import Random
 from typing import ClassVar

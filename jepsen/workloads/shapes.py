@@ -1,7 +1,5 @@
 """Predicates on the shape of a value, which `results` combines to validate what clients return."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,8 +1,6 @@
 """Consumers of a share group accept, reject and release records, or keep them until the lock
 expires."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable
 from random import Random

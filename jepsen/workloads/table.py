@@ -1,7 +1,5 @@
 """Values of keys are written to a compacted topic, deleted, and read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from random import Random
 from typing import ClassVar, Final

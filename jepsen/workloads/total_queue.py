@@ -1,7 +1,5 @@
 """Messages go through a queue without offsets, such as one of AMQP, SQS or a list of Redis."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from random import Random
 from typing import ClassVar, Final

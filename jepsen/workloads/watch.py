@@ -4,8 +4,6 @@ watch for these changes.
 A new client resumes watching at a revision that another client has reached.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 from random import Random

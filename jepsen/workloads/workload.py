@@ -1,7 +1,5 @@
 """The interface of a workload."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from random import Random
 from typing import Any, ClassVar, Protocol, runtime_checkable

@@ -19,5 +19,3 @@ and peers are fully validated before use. Start reading at `records`, then `imag
 The folder `quorum` runs all this in a broker, as Raft group 0. `settings` has the table of all
 settings, and turns files, environment and flags into values.
 """
-
-from __future__ import annotations

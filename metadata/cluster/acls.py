@@ -1,7 +1,5 @@
 """Defines ACLs, Kafka's numeric codes for them, and the filters that select them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from enum import IntEnum

@@ -9,8 +9,6 @@ Type numbers and versions are never reused. A type that gains a field gets a new
 row in `ROWS`; the old row stays, with a `make` that supplies the new field's default.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Errors of the cluster's metadata. The type shows whose fault it was, the text what to do."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from raftlog.errors import CorruptLog

@@ -1,8 +1,6 @@
 """Defines `FeatureRange` apart from `records`, which takes long to import, and which commands that
 only read feature levels do not need."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -9,8 +9,6 @@ and mean nothing to another.
 A leader also says which followers are out of sync. Within its term, the higher revision wins.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """A broker's current settings: dynamic ones from the metadata log, on top of its file."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from metadata.cluster.feature_levels import AGREED_RETENTION, ARRIVALS

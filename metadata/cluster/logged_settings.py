@@ -8,8 +8,6 @@ have set. Such an entry may never be committed, so nothing that clients see or t
 depend on these settings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from metadata.cluster.codec import settings_in

@@ -5,8 +5,6 @@ It does no I/O. Every broker runs it in a `raftlog.engine.MachineReplica`, as a 
 learner.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from metadata.cluster.codec import decode_entry

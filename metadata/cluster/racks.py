@@ -1,7 +1,5 @@
 """Detects replicas that are concentrated in one rack. Commands and metrics share this rule."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping
 

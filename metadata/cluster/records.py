@@ -8,8 +8,6 @@ Frozen dataclasses and not NamedTuples, because two facts of different types wit
 fields (`BrokerFenced(1, 7)`, `BrokerUnfenced(1, 7)`) must not be equal.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import NamedTuple

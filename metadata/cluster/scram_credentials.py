@@ -1,7 +1,5 @@
 """Derives the SCRAM keys (RFC 5802) that the metadata stores in place of passwords."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from collections.abc import Container

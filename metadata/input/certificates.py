@@ -1,7 +1,5 @@
 """Reads certificates and keys from PEM, DER or PKCS12 files."""
 
-from __future__ import annotations
-
 import io
 import os
 import ssl

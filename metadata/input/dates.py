@@ -4,8 +4,6 @@ A time without a zone is UTC, as in Kafka's tools. Ambiguous input is refused, a
 both readings. Every ValueError has a sentence that completes "... is not allowed: ".
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from datetime import UTC, date, datetime, timedelta, tzinfo

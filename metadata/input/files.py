@@ -6,8 +6,6 @@ its `FileKind`. `lines`, `text_lines` and `blocks` stream, and the limit is for 
 InvalidFile, whose message never shows content: it may be a secret.
 """
 
-from __future__ import annotations
-
 import codecs
 import io
 import json

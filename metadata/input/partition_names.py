@@ -1,7 +1,5 @@
 """Lists partitions for people: users' topics first, hidden topics only as a count."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

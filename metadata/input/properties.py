@@ -1,7 +1,5 @@
 """Parses Java properties, the format of Kafka's broker and client settings files."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple

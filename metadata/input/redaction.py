@@ -1,7 +1,5 @@
 """Hides secrets in settings and logs before they go into a debug bundle or a bug report."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any

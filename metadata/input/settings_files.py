@@ -1,7 +1,5 @@
 """Parses a broker's settings file: our TOML, or Kafka's `server.properties`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any, NamedTuple

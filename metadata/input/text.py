@@ -1,7 +1,5 @@
 """Escapes untrusted text for a terminal, for JSON, and for a command to paste."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -4,8 +4,6 @@ A number without a unit is in the unit of its option or setting. Every ValueErro
 that completes "... is not allowed: ".
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from fractions import Fraction

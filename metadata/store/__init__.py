@@ -20,5 +20,3 @@ A member is a process with a replica of the store.
 These modules do no input or output, and their only clock is the reactor's. The folder `host` runs
 them on trio and has the public API, and `etcd` serves etcd's v3 API.
 """
-
-from __future__ import annotations

@@ -4,8 +4,6 @@ A wrong type raises TypeError. A wrong value raises InvalidRequest in a request,
 when a store is opened. `operations.checked` has the rules for the fields of operations.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from math import isnan

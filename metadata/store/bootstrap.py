@@ -20,8 +20,6 @@ There are never two stores with a majority each:
 Wiping a majority of the directories wipes the store, and allows a new one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 

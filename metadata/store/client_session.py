@@ -3,8 +3,6 @@
 `state.sessions` is the replicated side. There is no I/O here: a `Sender` transports the writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Any, Final, Protocol

@@ -4,8 +4,6 @@ Subclasses of `Refused` are results of the replicated state, which are the same 
 They are sent as a list of name, text and number, and raised again at the caller.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 

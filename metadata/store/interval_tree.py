@@ -4,8 +4,6 @@ The ranges are the nodes of an AVL tree, in the order of their first keys. Each 
 highest end in its subtree, so a search skips the subtrees that end before a key.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 

@@ -7,8 +7,6 @@ answer. `r` is the result with numbered placeholders for its rows (keys with the
 sent.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Any, Final

@@ -8,8 +8,6 @@ applying the log reads no clock.
 - As soon as a lease's expiry is proposed, clients are told that the lease does not exist.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from heapq import heappop, heappush, nsmallest
 from typing import Any, Final

@@ -7,8 +7,6 @@ store inside a Kafka broker needs no marker of its own, because the cluster's fe
 it.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from metadata.store.state.feature_levels import LEVEL_MIN

@@ -4,8 +4,6 @@ oldest key holds the lock.
 The keys are named as in etcd, so etcd's clients and the store's own can share locks.
 """
 
-from __future__ import annotations
-
 from metadata.store.operations import Range, prefix_end
 from metadata.store.state.rows import CREATED
 

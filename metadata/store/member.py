@@ -4,8 +4,6 @@ Answers are callbacks on the event loop's thread. Reads access `machine.keys` di
 `reads` has confirmed that the keys are current, or at once if the caller accepts stale data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Checks of a change of a store's members, which a client can make before it asks for one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from metadata.store.errors import Unavailable

@@ -5,8 +5,6 @@ Raft group to match the list (`raftlog.engine.reconfiguration`), and every membe
 addresses from it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from operator import is_
 from typing import Final

@@ -7,8 +7,6 @@ A range is a key and an exclusive end. The end None means only that key, and b""
 that one on.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

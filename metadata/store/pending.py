@@ -1,7 +1,5 @@
 """Limits the number, size and duration of clients' requests that wait for a majority."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from typing import Final

@@ -11,8 +11,6 @@ accord, and answers no stale read before that. The same holds for a member that 
 store.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final
 

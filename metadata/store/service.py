@@ -30,8 +30,6 @@ makes a pending poll return now, even without changes. A `watch` with a number t
 restarts that watch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Any, Final

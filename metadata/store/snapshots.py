@@ -10,8 +10,6 @@ the lost store may have reached after the snapshot. So lock tokens keep rising, 
 error instead of silently missing changes, and no new write is mistaken for an old one.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, AsyncIterable, Callable, Iterator
 from operator import itemgetter
 from typing import Final

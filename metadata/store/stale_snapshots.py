@@ -8,8 +8,6 @@ The parts are the marker STALE, and then frames with the chunks of the log's sna
 log's entries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import groupby
 from operator import itemgetter

@@ -1,7 +1,5 @@
 """The TLS options of a store's member or client."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from os import PathLike

@@ -9,8 +9,6 @@ lowest of those. A member that is down keeps the level where it is. There are tw
 Releases of level 1 know neither of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, Final, NamedTuple

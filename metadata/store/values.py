@@ -1,8 +1,6 @@
 """The types of the store's public API: keys with their values, events, and the conditions and
 operations of transactions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple, NoReturn, Protocol
 

@@ -8,8 +8,6 @@ A client resumes a watch after the last revision that was reported to it. So idl
 woken to report their progress, well before that revision is compacted.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain

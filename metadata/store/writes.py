@@ -6,8 +6,6 @@ session and number ensure that it is applied only once. It stays pending until i
 until the caller gives up.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 

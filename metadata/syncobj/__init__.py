@@ -14,8 +14,6 @@ durable on a majority before it returns, and applied exactly once. Nothing is pi
 - `migration` imports the state of a program that ran on PySyncObj, through a `state_file`.
 """
 
-from __future__ import annotations
-
 from pysyncobj.syncobj import SyncObjConsumer, SyncObjException, replicated, replicated_sync
 
 from metadata.syncobj.migration import export, restore

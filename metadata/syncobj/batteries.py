@@ -1,8 +1,6 @@
 """PySyncObj's ready-made replicated types, such as `ReplDict` and `ReplQueue`. `ReplList` and
 `ReplSet` are subclasses that fix bugs in `pop`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pysyncobj import batteries

@@ -4,8 +4,6 @@ It queues the calls of replicated methods from all threads, and writes them to t
 order.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 import time

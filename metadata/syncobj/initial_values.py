@@ -13,8 +13,6 @@ A snapshot may lack an attribute because a method has deleted it, or because a l
 added it. The file tells the two apart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 

@@ -1,8 +1,6 @@
 """The event loop of a `SyncObj`'s member, which has a thread of its own: it runs all the time, or
 only while the program calls `doTick`."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import deque

@@ -1,7 +1,5 @@
 """Moves a program's state from PySyncObj to this package."""
 
-from __future__ import annotations
-
 import os
 from concurrent.futures import Future, wait
 from typing import Any, Final

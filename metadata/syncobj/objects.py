@@ -5,8 +5,6 @@ member runs the method, and so computes its result or exception itself. If the m
 replicated methods, they run directly, without entries of their own.
 """
 
-from __future__ import annotations
-
 import builtins
 import sys
 from collections import Counter

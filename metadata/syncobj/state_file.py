@@ -1,7 +1,5 @@
 """The file format in which `migration` exports a program's state, and `initial_values` keeps it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

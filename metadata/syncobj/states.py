@@ -4,8 +4,6 @@ Methods continue to run while a snapshot is written. `marshal` is only used for 
 memory; its output never leaves the process.
 """
 
-from __future__ import annotations
-
 import marshal
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping

@@ -5,8 +5,6 @@ An instance of a subclass of `SyncObj` is replicated, and so are the objects tha
 in the same order.
 """
 
-from __future__ import annotations
-
 import threading
 from abc import ABCMeta
 from collections.abc import Awaitable, Callable, Iterable, Sequence

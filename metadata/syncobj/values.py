@@ -5,8 +5,6 @@ keys, and tags for tuples, sets and deques. Tuples must not become lists after a
 heap could not compare the two. Sets are encoded in the same order on all members.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Collection, Iterable
 from typing import Any, Final

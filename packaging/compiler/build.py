@@ -6,8 +6,6 @@ CFLAGS choose it and add options. `raftlog.launcher.compiled` loads the result.
 `meanwhile` builds in the background, for `make quorum`.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib.metadata
 import importlib.util

@@ -1,7 +1,5 @@
 """Hatchling's hook: adds the compiled modules to a wheel, where this machine can compile them."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

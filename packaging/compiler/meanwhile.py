@@ -6,8 +6,6 @@ command ends in any way, the watcher kills the build and removes its files. A bu
 `build.build` has renamed its index, so one that is cut short is never loaded.
 """
 
-from __future__ import annotations
-
 import fcntl
 import io
 import os

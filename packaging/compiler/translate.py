@@ -5,8 +5,6 @@ Installed libraries are not read, so the result is the same in every environment
 mypyc is an error here: it says that the compiled code would behave differently.
 """
 
-from __future__ import annotations
-
 import ast
 import gc
 import os
@@ -41,7 +39,10 @@ PUBLIC: Final = (
 _BASES: Final = re.compile(r"^ *class (\w+)\(([^)]*)\)", re.MULTILINE)
 _CLASS: Final = re.compile(r"\n\n\n((?:[@#].*\n)*class (\w+)(?:\(([^)]*)\))?)")
 _READ_MARK: Final = re.compile(r"@only_reads(?=\n *def (\w+))")
-_FUTURE: Final = "from __future__ import annotations"
+_IMPORTS: Final = (
+    "from __future__ import annotations; from typing import TYPE_CHECKING, runtime_checkable"
+)
+"""Without the first, mypyc would evaluate annotations while a module loads."""
 _NEW_TUPLE: Final = custom_op(
     [object_rprimitive, object_rprimitive], tuple_rprimitive, "NEW_NAMED_TUPLE", ERR_MAGIC
 )
@@ -92,8 +93,15 @@ def marked(text: str, names: set[str]) -> str:
         imported = "if TYPE_CHECKING: from mypy_extensions import mypyc_attr"
         return f"\n{imported}\n@mypyc_attr(allow_interpreted_subclasses=True)\n{head}"
 
-    imports = f"{_FUTURE}; from typing import TYPE_CHECKING, runtime_checkable"
-    return _CLASS.sub(mark, text).replace(_FUTURE, imports, 1)
+    return _CLASS.sub(mark, text)
+
+
+def with_imports(text: str) -> str:
+    """The source with `_IMPORTS` on the last line of its docstring. No line moves."""
+    lines = text.split("\n")
+    docstring = ast.parse(text).body[0]
+    lines[(docstring.end_lineno or 0) - 1] += f"; {_IMPORTS}"
+    return "\n".join(lines)
 
 
 def without_read_marks(text: str, module: str) -> str:
@@ -233,7 +241,7 @@ def translate(group: str, modules: Sequence[str]) -> list[str]:
     names = subclassed(paths)
     for path, module in zip(paths, modules, strict=True):
         text = without_read_marks(with_inits(path.read_text(encoding="utf-8")), module)
-        path.write_text(marked(text, names), encoding="utf-8")
+        path.write_text(with_imports(marked(text, names)), encoding="utf-8")
     compiler = CompilerOptions(multi_file=True, include_runtime_files=True, group_name=group)
     try:
         result, groups = _check(paths, group, compiler)

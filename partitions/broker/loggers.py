@@ -5,8 +5,6 @@ process, and a restart resets them. Only the request log has lines below INFO. I
 the root's level, so that nobody turns it on by accident.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import MutableMapping
 from typing import Any

@@ -4,8 +4,6 @@ Request handlers are plain functions. One that must wait for a commit, a timer o
 returns a `Pending`. Whoever obtains the result calls `resolve`, on the event loop's thread.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Generic, TypeVar
 

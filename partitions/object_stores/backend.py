@@ -1,7 +1,5 @@
 """Defines the operations of an object store as blocking calls, which run in worker threads."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import Protocol
 

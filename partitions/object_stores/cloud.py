@@ -10,8 +10,6 @@ Azure, so there an upload is read back. A bucket with Object Lock also requires 
 header that not all stores support, so that header is only sent once the bucket has demanded it.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

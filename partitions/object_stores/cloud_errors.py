@@ -5,8 +5,6 @@ which may repeat the access key. So only three things are taken from it: the HTT
 store's error code, and which of a few known causes it names.
 """
 
-from __future__ import annotations
-
 import re
 from http import HTTPStatus
 

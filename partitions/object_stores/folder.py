@@ -6,8 +6,6 @@ directory and those above it are synced. The root folder is never created, becau
 mean a missing mount.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import secrets

@@ -12,8 +12,6 @@ Every implementation keeps these rules:
 - Keys are relative to the cluster's URL, with `/` between their parts (`is_key`).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from functools import partial

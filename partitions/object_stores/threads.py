@@ -7,8 +7,6 @@ returns, so a hanging store ties up a bounded number of threads. The process doe
 threads when it exits.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Callable, Iterator, Sequence

@@ -6,8 +6,6 @@ carries which request, so an upload counts as progressing while any connection t
 is sending a request.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable

@@ -3,8 +3,6 @@
 The numbers, and which errors are retriable, follow Kafka's class `Errors`.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 

@@ -1,8 +1,6 @@
 """Defines the warnings that a broker can raise about the cluster's health, and how severe each
 is."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import Enum
 from typing import TYPE_CHECKING, NamedTuple

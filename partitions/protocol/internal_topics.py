@@ -1,7 +1,5 @@
 """Keeps clients from changing internal topics, and from ruining the schema registry's topic."""
 
-from __future__ import annotations
-
 from metadata.cluster.settings.internal_topics import (
     CONSUMER_OFFSETS,
     INTERNAL_TOPICS,

@@ -7,8 +7,6 @@ members read. A group whose consumers assign partitions themselves may want only
 has a lag only where it has committed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator
 
 

@@ -1,7 +1,5 @@
 """Settings of a partition's log; the names are Kafka's topic settings."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 SEGMENT_BYTES_MAX = 2**31 - 1

@@ -1,7 +1,5 @@
 """Computes how long a share group waits before it redelivers a record whose delivery has failed."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 JITTER = 0.2

@@ -3,8 +3,6 @@
 Brokers apply these rules, and backups, restores and mirrors predict them.
 """
 
-from __future__ import annotations
-
 from partitions.protocol.log_config import LogConfig
 
 

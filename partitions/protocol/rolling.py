@@ -3,8 +3,6 @@
 These are pure functions, so that restores and mirrors can predict what retention will delete.
 """
 
-from __future__ import annotations
-
 from metadata.cluster.settings.effective import TopicConfig
 from metadata.cluster.settings.topics import BY_ARRIVAL
 from partitions.protocol.log_config import LogConfig

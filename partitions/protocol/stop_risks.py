@@ -1,8 +1,6 @@
 """Summarizes which partitions need a broker that is about to stop, for the `can-stop` command and
 its HTTP route."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from metadata.input.partition_names import NAMED_MAX, some_of

@@ -1,7 +1,5 @@
 """Opens the URLs of identity providers, for their keys and their tokens."""
 
-from __future__ import annotations
-
 import ssl
 import time
 from collections.abc import Mapping

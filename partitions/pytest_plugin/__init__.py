@@ -14,8 +14,6 @@ none of our packages is imported by its name, here or in `partitions.__init__`. 
 an old pytest, so this uses no stash and no new-style hook wrappers.
 """
 
-from __future__ import annotations
-
 from .fixtures import _kafka_faults, kafka, kafka_broker
 from .plugin import pytest_addoption
 

@@ -1,7 +1,5 @@
 """Cleans up around tests where the fixture `kafka` does not: group members and rebalances."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Generator
 from typing import Any
 

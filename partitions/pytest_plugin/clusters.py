@@ -1,7 +1,5 @@
 """Starts, shares and stops the clusters of a pytest session, and decides which one a test gets."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack, contextmanager, suppress

@@ -1,7 +1,5 @@
 """Injects faults into marked tests, heals them, and adds them to the report of a failed test."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from random import getrandbits
 from shlex import quote

@@ -5,8 +5,6 @@ conftest.py shows whether `kafka_port` is a setting of its own. So an error of t
 back until the session begins, or until the selected tests show which size they need.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Collection, Generator, Iterator

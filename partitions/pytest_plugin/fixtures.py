@@ -1,7 +1,5 @@
 """The fixtures `kafka` and `kafka_broker`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import nullcontext
 from typing import TYPE_CHECKING, cast

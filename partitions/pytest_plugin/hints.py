@@ -1,7 +1,5 @@
 """Adds hints to pytest's summary: on the shared cluster, and on topics deleted under clients."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Reads the marks `kafka_broker`, `bad_day` and `nemesis` of a test."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

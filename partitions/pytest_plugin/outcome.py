@@ -1,7 +1,5 @@
 """Follows whether the current test has failed, which pytest does not tell fixtures."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from typing import Any
 

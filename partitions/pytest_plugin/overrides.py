@@ -1,7 +1,5 @@
 """Tells a project's own fixtures and settings from ours. pytest has no public API for that."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from inspect import isasyncgenfunction, iscoroutinefunction
 from traceback import walk_tb

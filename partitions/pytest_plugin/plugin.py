@@ -1,7 +1,5 @@
 """Registers our settings, marks and hooks with pytest."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any, cast
 

@@ -4,8 +4,6 @@ The result is a prediction, which `fixed_port` checks after the collection. So a
 a limit or cannot be parsed is skipped, and pytest reports its errors.
 """
 
-from __future__ import annotations
-
 import ast
 import os
 from collections.abc import Iterator

@@ -31,8 +31,6 @@ Modules, in the order of reading:
 `jepsen.simulated` adds workloads, faults and verdicts.
 """
 
-from __future__ import annotations
-
 from partitions.testing.broker import SimBroker
 from partitions.testing.client import FetchedPartition, ProducerIdentity, SimClient
 from partitions.testing.cluster import SimCluster, Stuck

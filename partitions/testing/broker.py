@@ -1,7 +1,5 @@
 """A simulated broker: its disk, and one incarnation of its process at a time."""
 
-from __future__ import annotations
-
 import re
 import traceback
 from collections.abc import Callable, Iterator, Mapping

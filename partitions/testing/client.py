@@ -5,8 +5,6 @@ that is `retriable` means that it has given up, and any other that a broker has 
 but `pipeline` has one request in flight at a time, so a client's writes are ordered.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final, NamedTuple, TypeVar
 

@@ -4,8 +4,6 @@ The virtual stream delivers what a client's application writes. A `Pipe` at the 
 decides when those bytes can be read, as the link and TCP's flow control would.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """A second cluster on snapshots of a simulated cluster's volumes, with the same object store."""
 
-from __future__ import annotations
-
 from random import Random
 
 from partitions.broker.storage.remote.folders import cluster_prefix, marker_key

@@ -1,8 +1,6 @@
 """A simulated cluster of brokers in one thread: virtual time, disks and network, with fault
 injection."""
 
-from __future__ import annotations
-
 from collections.abc import Coroutine, Iterable
 from contextlib import suppress
 from copy import copy

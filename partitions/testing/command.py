@@ -1,8 +1,6 @@
 """Simulates the process of a command-line tool, such as a backup, which a test can kill at any
 request."""
 
-from __future__ import annotations
-
 from collections.abc import Coroutine, Sequence
 from typing import Any, TypeVar
 

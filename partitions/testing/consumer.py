@@ -1,7 +1,5 @@
 """A consumer that checks that log start, high watermark and last stable offset never go back."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from partitions.clients.kafka import ClientError

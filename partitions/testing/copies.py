@@ -3,8 +3,6 @@
 The checks read the brokers' memory and disks directly.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from hashlib import sha256
 

@@ -1,7 +1,5 @@
 """Checks the leaders that clients see during a network partition, and the recovery after it."""
 
-from __future__ import annotations
-
 from partitions.clients.kafka import NO_RETRY, Client, ClientError
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import Violation

@@ -1,7 +1,5 @@
 """Silences the log output of simulated brokers."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -5,8 +5,6 @@ connection, each with the real handshake. A peer counts as connected when both a
 breaks both are closed. Its frames are held until it is connected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial

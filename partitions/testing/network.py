@@ -1,7 +1,5 @@
 """The `Network` of a simulated client: streams to brokers, and virtual time."""
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Sequence

@@ -4,8 +4,6 @@ A `MemoryBucket` holds the objects, and outlives the brokers. Each broker proces
 through its own `MemoryObjectStore`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext

@@ -1,7 +1,5 @@
 """Reads whole partitions as a consumer would."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from partitions.clients.kafka import Client, TopicPartition, offsets, records, results

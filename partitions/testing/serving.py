@@ -1,8 +1,6 @@
 """The broker's side of a simulated client connection, in place of
 `partitions.broker.server.host.listener`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from partitions.broker.api import SessionServices

@@ -5,8 +5,6 @@ resolutions are ignored, so that a response, a closed connection and a timer may
 a task are raised by the reactor's `step`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Generator
 from typing import Any, Generic, TypeVar, cast
 

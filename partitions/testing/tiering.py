@@ -1,7 +1,5 @@
 """Checks invariants of tiered topics, on the simulated bucket and in the brokers' memory."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """Lets simulated producers set timestamps in the unusual ways that real producers do."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from partitions.protocol.records import set_create_time

@@ -5,8 +5,6 @@ of a producer have the same epoch. Version 2 (KIP-890) only writes, and every tr
 epoch of its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """The shared environment of one simulated cluster: time, network, randomness and trace."""
 
-from __future__ import annotations
-
 from copy import copy
 from random import Random
 

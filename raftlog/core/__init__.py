@@ -39,8 +39,6 @@ Read `raftlog.ready` first, for the host's loop, and then the modules in this or
     divergence   what a replica does if its leader contradicts committed entries
 """
 
-from __future__ import annotations
-
 from raftlog.core.membership import (
     decode_configuration,
     encode_configuration,

@@ -15,8 +15,6 @@
   earlier in the term would count for its empty log, and it could vote twice in a term.
 """
 
-from __future__ import annotations
-
 from raftlog.core import heartbeats
 from raftlog.core.log import RaftLog
 from raftlog.core.membership import (

@@ -12,8 +12,6 @@ but only once the leader has committed its own entry at the conflicting index: t
 continued without this replica, and needs nothing from it.
 """
 
-from __future__ import annotations
-
 from raftlog.core.replica import RaftReplica
 from raftlog.errors import Diverged, OfflineCause, OfflineReason, PeerFault
 from raftlog.messages import AppendRequest

@@ -12,8 +12,6 @@ See the Raft paper, 5.2 and 5.4.1. Pre-vote and leader stickiness are from the d
   a member (`RaftReplica.is_joining`).
 """
 
-from __future__ import annotations
-
 from raftlog.core import heartbeats, replication
 from raftlog.core.membership import voters_of
 from raftlog.core.quorum import ElectionOutcome, outcome

@@ -7,8 +7,6 @@
 - A truncation or a commit that has to read from the disk is postponed, as if the message were late.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from raftlog.core import divergence, snapshots

@@ -21,8 +21,6 @@ not keep every group busy. The full rate resumes as soon as it replies or reques
 follower gets no heartbeats at all, and a leader with a covered majority hibernates without it.
 """
 
-from __future__ import annotations
-
 from raftlog.core.progress import Progress, ProgressState
 from raftlog.core.quorum import agreed
 from raftlog.core.replica import RaftReplica

@@ -6,8 +6,6 @@ checks take constant time for each member. No peer's message can make one fail, 
 that would break an invariant are refused or ignored.
 """
 
-from __future__ import annotations
-
 from raftlog.core.progress import ProgressState
 from raftlog.core.replica import RaftReplica
 from raftlog.core.roles import Follower, RaftLeader

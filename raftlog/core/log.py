@@ -11,8 +11,6 @@ The positions are ordered: start <= commit <= last, and start <= stable <= hande
 `commit` may pass `stable`: a quorum of others can commit an entry before this disk has it.
 """
 
-from __future__ import annotations
-
 from raftlog.errors import Compacted, Diverged
 from raftlog.storage import LogReader
 from raftlog.types import Entry, EntryKind, LogPosition

@@ -4,8 +4,6 @@ If a reply is overdue, the leader sends a *check*: an empty message on the same 
 cannot overtake the data. Only a reply to a check can show that the data is lost.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 CHECK_DELAY_MAX_US: Final = 2_000_000

@@ -4,8 +4,6 @@ A configuration is active as soon as its entry is appended, committed or not. If
 truncated, the previous configuration is active again (Raft paper, section 6; dissertation, 4.1).
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from functools import lru_cache

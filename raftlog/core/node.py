@@ -3,8 +3,6 @@
 `raftlog.ready` describes the loop with which its caller, normally the engine, drives it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -24,8 +24,6 @@ with the hint 6, so next=7. The second probe carries entries 7 to 10. Its ack se
 next=11, and pipelining begins.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 from raftlog.core.loss_detection import LossDetector

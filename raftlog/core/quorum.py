@@ -4,8 +4,6 @@ A joint configuration needs a majority of the incoming voters *and* of the outgo
 paper, section 6). Learners never count.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from enum import Enum
 

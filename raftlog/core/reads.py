@@ -14,8 +14,6 @@ relies on the replicas that answered: they vote for no candidate during that tim
 that asks another to campaign loses its lease, and so does one whose membership changes.
 """
 
-from __future__ import annotations
-
 from raftlog.core import heartbeats
 from raftlog.core.progress import Progress
 from raftlog.core.quorum import agreed

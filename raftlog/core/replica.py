@@ -17,8 +17,6 @@ The term and vote become durable in three steps:
     `Node.stored`  False        0                    `outbox`
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from raftlog.core.log import RaftLog

@@ -16,8 +16,6 @@ See the Raft paper, 5.3 and 5.4.2.
   of the attempt, because the log may be compacted or the follower's position may change meanwhile.
 """
 
-from __future__ import annotations
-
 from raftlog.core import changes, heartbeats, reads, snapshots, transfer
 from raftlog.core.log import RaftLog
 from raftlog.core.membership import members_of

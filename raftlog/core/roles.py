@@ -5,8 +5,6 @@ docs/internals/raft-roles.md shows as a diagram. Every other pair of role and ev
 `IMPOSSIBLE`, with the reason why it cannot happen.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import Enum
 

@@ -5,8 +5,6 @@ full. A group that finds the budget spent builds no message: it keeps its entrie
 waits for its turn (`raftlog.engine.network.backpressure`).
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from typing import Final
 

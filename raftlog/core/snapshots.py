@@ -11,8 +11,6 @@ commit index and does not campaign, because its log is about to be replaced. If 
 the snapshot's position, only the commit index moves, and the log is kept.
 """
 
-from __future__ import annotations
-
 from raftlog.core import divergence, heartbeats
 from raftlog.core.progress import Progress, ProgressState
 from raftlog.core.replica import RaftReplica

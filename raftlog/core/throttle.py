@@ -5,8 +5,6 @@ While the limit is exceeded, the leader sends a learner no more entries, and the
 acknowledges none. Heartbeats continue, and each of them triggers a retry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 
 UNLIMITED = 2**63 - 1

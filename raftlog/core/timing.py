@@ -1,8 +1,6 @@
 """Defines the timeouts and limits of the Raft core. Times are microseconds of the caller's
 monotonic clock."""
 
-from __future__ import annotations
-
 from typing import NamedTuple, Protocol
 
 from raftlog.errors import Misconfigured

@@ -5,8 +5,6 @@ campaign at once. Voters accept that campaign although they hear a leader. If th
 after an election timeout, the old one continues, unless its application extends the transfer.
 """
 
-from __future__ import annotations
-
 from raftlog.core.progress import Progress
 from raftlog.core.replica import RaftReplica
 from raftlog.core.roles import RaftLeader, TransferInProgress

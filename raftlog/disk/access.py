@@ -1,8 +1,6 @@
 """Explains file errors that do not mean damage: a wrong owner or mode, a read-only file system,
 or a lack of space."""
 
-from __future__ import annotations
-
 import errno
 import os
 from typing import Final

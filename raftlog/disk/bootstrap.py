@@ -1,7 +1,5 @@
 """Creates a group with an initial state, before the data directory is first used."""
 
-from __future__ import annotations
-
 from random import Random
 
 from raftlog.disk.segment_log import SegmentLog

@@ -4,8 +4,6 @@ Inside `SegmentLog.nowait`, such a read raises WouldBlock. The exception's `wait
 on the background thread, and the caller's next attempt takes that result.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable, Hashable
 from functools import partial

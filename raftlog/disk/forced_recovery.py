@@ -7,8 +7,6 @@ that only other replicas had are lost. Entries that only this one had become com
 or not.
 """
 
-from __future__ import annotations
-
 from raftlog.core.membership import encode_configuration
 from raftlog.errors import Misconfigured
 from raftlog.types import (

@@ -4,8 +4,6 @@ Everything here blocks. Writes land in the page cache and cost microseconds; `sy
 `sync_directory` wait for the device and belong on a storage thread.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

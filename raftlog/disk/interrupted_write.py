@@ -14,8 +14,6 @@ That is only done in memory, to save the data. The replica must never run again:
 from half-changed state, so its files do not prove what it has told its peers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from typing import NamedTuple

@@ -10,8 +10,6 @@ The file is text, with a line `<node>:<directory id> <formatting>` per directory
 a whole, and is durable before the first frame of a new peer is accepted.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from raftlog.disk.fs import replace_file

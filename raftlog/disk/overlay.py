@@ -6,8 +6,6 @@ a directory with the production code and leave it unchanged. It needs memory for
 about the size of the write-ahead log's live segments.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable, Iterator, Sequence

@@ -4,8 +4,6 @@ The replicated state has the addresses too, but a node only gets that state from
 is text, with one line `<node id> <host:port>` per peer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -7,8 +7,6 @@ snapshot of the running disk has it, unless the write-ahead log has the numbers 
 releases ignore the file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import closing, suppress
 from struct import Struct

@@ -7,8 +7,6 @@ the disk is full never gets that far, and would leave half of the volume empty.
 Other blocks behind a file's end stay allocated, and count as used: see `reclaimable_bytes`.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 import time

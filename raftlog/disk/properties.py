@@ -32,8 +32,6 @@ replicas are those that a recovery here gave up: their data may contradict the d
 them.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re

@@ -1,7 +1,5 @@
 """Keeps spare file descriptors, so that a node can still open its files at the process's limit."""
 
-from __future__ import annotations
-
 import errno
 import os
 import threading

@@ -7,8 +7,6 @@ snapshot  header (magic, version, position, length of the configuration, CRC of 
           then the encoded configuration, then the application's bytes
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from struct import error as StructError
 from typing import Final, NamedTuple

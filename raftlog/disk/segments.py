@@ -1,7 +1,5 @@
 """Reads and writes the append-only files of a SegmentLog, and indexes their entries in memory."""
 
-from __future__ import annotations
-
 import sys
 from array import array
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Writes and reads the `snapshot` file of a SegmentLog in pieces, and replaces it atomically."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager, suppress

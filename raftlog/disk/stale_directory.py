@@ -4,8 +4,6 @@ Only some peers may be able to notice that (`raftlog.engine.network.identities`)
 keeps the directory from starting again. The file has the reason as text.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import Final
 

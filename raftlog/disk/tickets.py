@@ -4,8 +4,6 @@ The proof is a *ticket*: a random position in `meta.properties`, at which that p
 lock. Nothing is written, so it works on a full disk, and a killed process leaves nothing behind.
 """
 
-from __future__ import annotations
-
 import fcntl
 import secrets
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Tracks a replica's applied index and known leader, and runs callbacks when either changes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from heapq import heapify, heappop, heappush
 

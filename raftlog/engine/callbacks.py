@@ -14,8 +14,6 @@ call from the program's own task, which `ChangeGuard` covers, and in the code th
 earlier exception. So a change counts as unfinished unless it is known to have ended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

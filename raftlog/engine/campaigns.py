@@ -17,8 +17,6 @@ slot. A few such groups campaign anyway; the others wait until a voter is back. 
 all keep asking, and be answered at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from heapq import heappop, heappush
 

@@ -12,8 +12,6 @@ more logs waits for one step before it adds the next, so that other work on that
 turn.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import islice

@@ -10,8 +10,6 @@ Its files stay as they are, and are synced once. Its records (creation, vote, ch
 carried forward like any other group's, and its entries are kept (`raftlog.wal.kept_entries`).
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from functools import partial

@@ -7,8 +7,6 @@
 `Engine.close` shuts the directory down cleanly, once the loop has ended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Protocol, runtime_checkable
 

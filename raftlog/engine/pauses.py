@@ -13,8 +13,6 @@ Every other pair of state and event is in `IMPOSSIBLE`, with the reason why it c
 group that is removed or goes offline may stay in any state.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Tells which replicas are reachable: connected, recently heard from, and in service."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final, NamedTuple
 

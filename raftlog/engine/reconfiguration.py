@@ -10,8 +10,6 @@ The leader makes one change at a time (`next_step`), and the next one when that 
 - No change is made unless a majority of the resulting voters is reachable and has caught up.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Final
 

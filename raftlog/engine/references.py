@@ -13,8 +13,6 @@ costs:
   appends get references too. `throughput_limit` finds out when that is so.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import TypeGuard
 

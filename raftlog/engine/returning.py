@@ -30,8 +30,6 @@ Raft allows for any length of time. So these are the rules:
    service, with a new checkpoint.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from typing import Final, Protocol, runtime_checkable

@@ -1,7 +1,5 @@
 """Sends snapshots to followers in chunks, and installs those received from a leader."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -20,8 +20,6 @@ A snapshot can be interrupted:
   attempted when it is due.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Defines the metrics that an engine reports."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from raftlog.histogram import HistogramCounts

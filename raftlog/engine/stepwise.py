@@ -5,8 +5,6 @@ The Raft group continues meanwhile: it stores entries, votes, and this replica m
 `MachineReplica` holds back whatever needs the state until it is complete.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator
 from typing import Final, Protocol, runtime_checkable

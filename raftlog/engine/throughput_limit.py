@@ -1,7 +1,5 @@
 """Finds out by trials whether small appends should get `references` in the write-ahead log."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from raftlog.thresholds import threshold

@@ -1,8 +1,6 @@
 """Schedules the Raft timers of all groups on one timer of the event loop. An idle group, which
 relies on the heartbeats that the nodes share, has none."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from raftlog.core import Timing

@@ -5,8 +5,6 @@ is seldom the group: a node can respond and be up to date although its disk has 
 after one failure, all transfers to that node wait.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from raftlog.engine.group import Group

@@ -18,8 +18,6 @@ the replicas of a group do not sync at the same moment, and longer if it has man
 start, their syncs would also compete with the elections for the disk and the interpreter.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass

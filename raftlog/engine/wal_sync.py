@@ -8,8 +8,6 @@ the group commits are not small. Not while a background job runs: the sync might
 behind it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from operator import attrgetter

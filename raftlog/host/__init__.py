@@ -21,8 +21,6 @@ combines them for applications that embed raftlog and replicate a state machine
   processes, and `heap` returns free memory to the system.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from raftlog.lazy_exports import from_modules

@@ -1,7 +1,5 @@
 """Accepts connections, and survives a temporary lack of file descriptors or memory."""
 
-from __future__ import annotations
-
 import errno
 import socket
 from collections.abc import Iterator

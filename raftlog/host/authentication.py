@@ -13,8 +13,6 @@ who can modify the traffic between two nodes can take over the connection. An at
 a handshake can guess secrets offline, so use a long random secret.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 from hmac import compare_digest

@@ -1,7 +1,5 @@
 """Says for how long a client may stay connected: until its certificate expires."""
 
-from __future__ import annotations
-
 import socket
 from datetime import UTC, datetime
 from math import inf

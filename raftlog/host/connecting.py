@@ -4,8 +4,6 @@ The kernel repeats a lost SYN with a growing backoff. Without the timeout, that 
 connection long after a network partition has healed.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 from errno import ECONNREFUSED, EHOSTUNREACH, EINPROGRESS, ENETUNREACH, ETIMEDOUT

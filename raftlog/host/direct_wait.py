@@ -14,8 +14,6 @@ Trio does not publish the descriptor on which it waits. If a release of trio has
 poller returns to trio for every wait, which is only slower.
 """
 
-from __future__ import annotations
-
 import select
 from time import monotonic
 from typing import Final

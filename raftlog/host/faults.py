@@ -1,8 +1,6 @@
 """Handles unexpected exceptions of trio tasks: restarts a task after reporting its exception to
 `raftlog.boundary`, and picks out the exceptions that are meant for the program."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable
 

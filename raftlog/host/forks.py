@@ -6,8 +6,6 @@ long as the child lives. So the child gives them up, and `fork` returns in the p
 has. `subprocess` is not concerned: the descriptors are closed on exec.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import threading

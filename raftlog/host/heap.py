@@ -5,8 +5,6 @@ that are a little too small for the next one, up to half as much memory as the v
 batches that queue in a busy broker also leave gaps below whatever was allocated after them.
 """
 
-from __future__ import annotations
-
 import time
 from typing import Final
 

@@ -6,8 +6,6 @@ would fill the disk and hide important lines. So in every window of 10 s one add
 line reports how many were suppressed, by address. So a broken client still appears in the log.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

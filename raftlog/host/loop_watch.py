@@ -1,7 +1,5 @@
 """Measures the pauses of trio's event loop: how long it works between two polls for input."""
 
-from __future__ import annotations
-
 from time import monotonic_ns, thread_time_ns
 from typing import Any, Final, cast
 

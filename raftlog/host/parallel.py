@@ -1,7 +1,5 @@
 """Runs blocking jobs at the same time, so that a disk gets several syncs at once."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor

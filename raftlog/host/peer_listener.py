@@ -1,8 +1,6 @@
 """Opens the socket on which a node listens for its peers, and sets up its connections to them (a
 `Mesh`), from the identity and voters stored in its data directory."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable
 

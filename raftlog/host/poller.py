@@ -16,8 +16,6 @@ A producer would wait for a request of every client too, such as the joins of a 
 while more sockets are readable than share a pass, every second pass is for the *preferred* ones.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from contextvars import copy_context

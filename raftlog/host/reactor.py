@@ -1,7 +1,5 @@
 """Implements `seams.Reactor` on trio, with timers, deferred callbacks and storage threads."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import deque

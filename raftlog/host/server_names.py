@@ -4,8 +4,6 @@
 print a traceback, with a name that is not ASCII. So the name is read from the ClientHello.
 """
 
-from __future__ import annotations
-
 import io
 import re
 import ssl

@@ -12,8 +12,6 @@ full, or after SEND_BYTES, so that other tasks can run.
 TLS is below the stream, in the socket: see `tls_socket`.
 """
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Runs blocking calls in threads, and raises OSError if the machine allows no further thread."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 from typing import TypeVar

@@ -5,8 +5,6 @@ If a file is broken, or peers or clients would refuse its certificate, the previ
 use, on every listener that reads this file.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import ssl

@@ -12,8 +12,6 @@ Rules:
   those of the socket.
 """
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

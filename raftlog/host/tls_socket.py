@@ -5,8 +5,6 @@ handshakes of `authentication`, see only one difference: received bytes may wait
 while the kernel has none.
 """
 
-from __future__ import annotations
-
 import socket
 import ssl
 import threading

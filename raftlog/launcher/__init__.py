@@ -10,8 +10,6 @@ them. So always use `command` for one process, and `pool` for several workers.
   as its parent.
 """
 
-from __future__ import annotations
-
 from raftlog.launcher import compiled
 from raftlog.launcher.pools import pool
 from raftlog.launcher.run import SCRIPT, VARIABLE, choice, command, quorate

@@ -7,8 +7,6 @@ Compiled code checks annotations, and its functions and methods cannot be replac
 runs plain Python unless it calls `use`, as the commands that serve or simulate do.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterable, Sequence

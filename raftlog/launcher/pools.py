@@ -1,7 +1,5 @@
 """Starts pools of worker processes that run the same code and the same build as this process."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable, Iterator

@@ -6,8 +6,6 @@ This script runs before the search order is fixed, so it imports only what Pytho
 is why `command` is here too: the pytest fixture needs it, and runs beside the user's modules.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

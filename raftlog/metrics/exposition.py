@@ -3,8 +3,6 @@
 For our metrics the two formats differ only in the header of counters and in the last line.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Defines metrics by name, type, labels and help text."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 from typing import NamedTuple

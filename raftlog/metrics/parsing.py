@@ -5,8 +5,6 @@ their pages at every scrape, on its event loop, and prometheus_client's parser t
 long.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container, Iterator, Mapping
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Keeps statistics on an event loop's pauses, the times in which it does not poll for input."""
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Collects this process's metrics from the kernel and the interpreter. Some exist only on Linux."""
 
-from __future__ import annotations
-
 import gc
 import os
 import platform

@@ -15,8 +15,6 @@ use only POSIX, which `tests/raftlog/test_system.py` enforces.
 - `kernel` reads /proc, or runs a tool instead, for the other modules.
 """
 
-from __future__ import annotations
-
 try:
     from raftlog.system.alarm import Alarm, open_alarm
     from raftlog.system.connections import (

@@ -1,7 +1,5 @@
 """Wraps Linux's timerfd, a descriptor that becomes readable after a delay."""
 
-from __future__ import annotations
-
 import os
 import select
 import time

@@ -1,7 +1,5 @@
 """Sets options of TCP connections, and queries their state and this machine's addresses."""
 
-from __future__ import annotations
-
 import select
 import socket
 import sys

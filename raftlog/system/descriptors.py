@@ -1,7 +1,5 @@
 """Counts file descriptors, raises their limit, wakes event loops, and detects closed pipes."""
 
-from __future__ import annotations
-
 import os
 import resource
 import select

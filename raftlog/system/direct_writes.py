@@ -4,8 +4,6 @@ Only whole blocks are written directly. The bytes before the first and after the
 through the page cache, so nothing is padded and no page is written both ways.
 """
 
-from __future__ import annotations
-
 import errno
 import mmap
 import os

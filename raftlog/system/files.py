@@ -1,7 +1,5 @@
 """Syncs and writes files, finds the holder of a lock, and passes secrets as files in memory."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

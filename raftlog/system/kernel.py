@@ -1,8 +1,6 @@
 """Reads the kernel's files in /proc and /sys, and runs tools such as `ps` where those are
 missing."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Measures this process's memory, finds its cgroup limits, and tunes its allocator."""
 
-from __future__ import annotations
-
 import resource
 from collections.abc import Iterator
 from contextlib import suppress

@@ -4,8 +4,6 @@ Linux has RWF_NOWAIT, which some file systems refuse. Elsewhere mincore shows wh
 memory. A system with neither is read as if all pages were cached.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import mmap

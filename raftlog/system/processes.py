@@ -1,7 +1,5 @@
 """Finds out when processes start and exit, and which command they run."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -1,7 +1,5 @@
 """Finds out with epoll which of many permanently registered descriptors are readable."""
 
-from __future__ import annotations
-
 import select
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """Sends and receives the notifications of a service manager such as systemd; see sd_notify(3)."""
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Finds the process that listens on a TCP port, or that owns one end of a connection."""
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Counts the bytes sent and received on this process's TCP connections, even a library's own."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import socket

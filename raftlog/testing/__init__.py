@@ -38,8 +38,6 @@ Modules and folders, in the order of reading:
 - `thresholds` gives the limits in the code tiny values, so that short tests reach them.
 """
 
-from __future__ import annotations
-
 from raftlog.testing.disk import PowerCut, VirtualDisk
 from raftlog.testing.memory import MemoryLog
 from raftlog.testing.network import LinkQuality, NetworkStatistics, VirtualNetwork

@@ -5,8 +5,6 @@ The first failure is reduced to the options that matter and, if possible, to a *
 list of inputs that reproduces it. --save writes the schedule to a file, and --replay runs it.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

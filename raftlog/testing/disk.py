@@ -21,8 +21,6 @@ All pages are in the page cache, until `evict()` makes them cold. Reads warm the
 all but direct writes.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections import Counter

@@ -1,7 +1,5 @@
 """Files and directories of a VirtualDisk, with their current and their durable content."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from random import Random
 

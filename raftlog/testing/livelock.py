@@ -4,8 +4,6 @@ Such a run never reaches its limit of virtual time. It is judged by processor ti
 machine does not end a sound run.
 """
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Iterator

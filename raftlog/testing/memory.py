@@ -4,8 +4,6 @@ It asserts every rule of the protocol: entries follow without gaps in index and 
 fall, and no entry at or below the snapshot is truncated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from raftlog.core.membership import configuration_from_disk

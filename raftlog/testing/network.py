@@ -11,8 +11,6 @@ Rules:
   an earlier incarnation reach the next one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

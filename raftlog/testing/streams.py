@@ -15,8 +15,6 @@ Rules:
 - Callbacks never run inside `send`, `close` or `connect`.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

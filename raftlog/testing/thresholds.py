@@ -5,8 +5,6 @@ The declarations are read from the source text. So production keeps no registry 
 compiled modules need no stack frames to tell where they are.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Gives a simulated disk a limited throughput or IOPS, as a cloud's volume has."""
 
-from __future__ import annotations
-
 from random import Random
 
 from raftlog.testing.disk import VirtualDisk

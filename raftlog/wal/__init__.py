@@ -54,8 +54,6 @@ The modules:
   offline.
 """
 
-from __future__ import annotations
-
 from raftlog.wal.wal import Recovered, RecoveredGroup, RetirablePart, Wal, WalStatistics
 
 __all__ = ["Recovered", "RecoveredGroup", "RetirablePart", "Wal", "WalStatistics"]

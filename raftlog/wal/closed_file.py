@@ -1,7 +1,5 @@
 """Closes the files of old WAL segments to save descriptors: they pile up if recycling lags."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import closing
 from typing import NoReturn

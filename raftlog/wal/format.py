@@ -19,8 +19,6 @@ A segment with sequence 0 is a spare. A segment that `supersedes` sequence s rep
 from s up to its own: recovery writes its header last, so that the replacement is one sector write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from enum import IntEnum
 from random import Random

@@ -13,8 +13,6 @@ A payload that is saved here is never replaced by a reference, because the file 
 points to may have been truncated since.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 from functools import partial

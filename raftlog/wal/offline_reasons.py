@@ -1,7 +1,5 @@
 """Decodes why a replica went offline from its OFFLINE record in the write-ahead log."""
 
-from __future__ import annotations
-
 import errno
 import os
 from typing import Final

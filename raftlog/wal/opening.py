@@ -1,8 +1,6 @@
 """Recovers the write-ahead log for `Wal.open`: verifies its files, makes a synced copy of the end
 that may be only in the page cache, and removes old segments."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass

@@ -10,8 +10,6 @@ For example, records 10, 20 and 30 truncate a group at the indexes 8, 5 and 7. T
 is record 15, and survives if it is record 25.
 """
 
-from __future__ import annotations
-
 from raftlog.errors import CorruptLog
 from raftlog.storage import Checkpoint
 from raftlog.types import HardState, LogPosition, ReplicaId

@@ -17,8 +17,6 @@ which is synced before it replaces the old ones: the page cache may show what a 
 wrote.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import NamedTuple
 

@@ -21,8 +21,6 @@ the file may only be inaccessible. There are two cases:
 Neither applies if the group's snapshot covers the entry, which only the replay knows.
 """
 
-from __future__ import annotations
-
 import errno
 from collections import deque
 from collections.abc import Callable, Sequence

@@ -1,8 +1,6 @@
 """Reads group commits from the segments of the write-ahead log. Recovery does so twice: to verify
 them, and then to replay their entries into the Raft groups' own log files."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Tracks which segments of the write-ahead log are still needed, based on durable records only."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 

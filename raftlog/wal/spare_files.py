@@ -10,8 +10,6 @@ file with such a header is fully allocated, even if the process was interrupted.
 copy-on-write file system (ZFS, btrfs, APFS) that reserves nothing: each write takes new blocks.
 """
 
-from __future__ import annotations
-
 import errno
 from collections import deque
 from collections.abc import Callable, Iterable

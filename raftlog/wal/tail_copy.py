@@ -3,8 +3,6 @@
 `recovery` explains which part of the log that is.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from crc32c import crc32c

@@ -16,8 +16,6 @@ records that there was a log. It is made when the first group commit is durable,
 is sent, and is never removed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import closing
 from struct import Struct

@@ -1,7 +1,5 @@
 """All commands, from the table of commands, each with arguments that it accepts."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Fixtures for the command line's tests."""
 
-from __future__ import annotations
-
 import io
 import sys
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ Usage: fake_broker.py PORT ID,ID,... BEHAVIOUR; the behaviour is `serve`, `stubb
 ignored), `silent` (never listens) or `fail` (ends at once with exit code 3; `fail-5`: with 5).
 """
 
-from __future__ import annotations
-
 import signal
 import socket
 import struct

@@ -4,8 +4,6 @@ They answer produce, fetch, offsets and metadata, but no admin request: creating
 topics is tested against real brokers only (tests/live).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

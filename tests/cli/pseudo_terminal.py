@@ -3,8 +3,6 @@
 A key writes down the line that is being edited: `line_after` types something and waits for that.
 """
 
-from __future__ import annotations
-
 import os
 import pty
 import re

@@ -1,7 +1,5 @@
 """One simulated broker with a topic and groups, to which the commands of a test go."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 

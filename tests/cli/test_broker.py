@@ -1,7 +1,5 @@
 """`quorate broker start`: settings, their precedence, and how a broker's end becomes a code."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """`quorate client list`, against three simulated brokers."""
 
-from __future__ import annotations
-
 import json
 import sys
 

@@ -1,7 +1,5 @@
 """`quorate consume` when the whole cluster goes away under it."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

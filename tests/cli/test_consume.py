@@ -1,7 +1,5 @@
 """`quorate consume` without a group: deletions, timeouts, settings, and a reader that has left."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -1,7 +1,5 @@
 """`quorate consume --group`: what was printed is committed, nothing else."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from typing import Any

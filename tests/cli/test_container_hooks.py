@@ -1,7 +1,5 @@
 """What a pod runs before its broker starts, and before it stops."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """What `quorate backup` and `quorate mirror` say when they cannot do their work."""
 
-from __future__ import annotations
-
 import json
 from unittest.mock import AsyncMock
 

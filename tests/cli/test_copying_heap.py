@@ -1,7 +1,5 @@
 """A copier's memory, in a process of its own."""
 
-from __future__ import annotations
-
 import platform
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The metrics of a backup or a mirror name topics only to those whom a broker would name them."""
 
-from __future__ import annotations
-
 import time
 from functools import partial
 

@@ -3,8 +3,6 @@
 A day lasts a few seconds of virtual time, and the topics' retention is as much shorter.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import nullcontext, suppress
 from random import Random

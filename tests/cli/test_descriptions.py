@@ -1,7 +1,5 @@
 """`cluster quorum` and `log dirs`: what is made of brokers' answers."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,8 +1,6 @@
 """A missing permission, a timeout and a missing thing are three different failures of every
 command."""
 
-from __future__ import annotations
-
 import json
 import shlex
 

@@ -1,7 +1,5 @@
 """All commands have one grammar."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`quorate group`, against a simulated broker."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

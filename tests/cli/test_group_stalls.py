@@ -1,7 +1,5 @@
 """`quorate group describe` says why a group does not advance."""
 
-from __future__ import annotations
-
 import pytest
 
 from cli.exits import ExitCode

@@ -1,7 +1,5 @@
 """Health fails when a person is needed, and names only the topics that the user may describe."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The suite's commands with systems in memory: output and exit codes."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

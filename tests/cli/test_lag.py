@@ -1,7 +1,5 @@
 """The commands, the console and the metrics agree on the lag of a group."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

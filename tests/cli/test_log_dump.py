@@ -1,7 +1,5 @@
 """`quorate log dump`: everything is shown, damage where it is, and nothing is changed."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

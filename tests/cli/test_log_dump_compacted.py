@@ -1,7 +1,5 @@
 """`quorate log dump` on the files of a compacted topic."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from partitions.broker.storage import PartitionLog

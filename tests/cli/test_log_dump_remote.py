@@ -1,7 +1,5 @@
 """What `quorate log dump` shows of a remote tier."""
 
-from __future__ import annotations
-
 import json
 
 from cli.offline.dump.directory import _manifest

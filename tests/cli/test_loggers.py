@@ -1,7 +1,5 @@
 """`quorate broker loggers`."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

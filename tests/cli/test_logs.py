@@ -1,7 +1,5 @@
 """The lines of a broker's log."""
 
-from __future__ import annotations
-
 import io
 import json
 import select

@@ -1,7 +1,5 @@
 """The overview, exit codes, laziness, and that every command explains itself."""
 
-from __future__ import annotations
-
 import os
 import re
 import select

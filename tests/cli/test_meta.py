@@ -1,7 +1,5 @@
 """`quorate meta` against a member that runs in this process, and one that is a process."""
 
-from __future__ import annotations
-
 import json
 import signal
 import socket

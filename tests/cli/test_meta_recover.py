@@ -1,7 +1,5 @@
 """`quorate meta recover`, and snapshots of what is left of a store."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import time

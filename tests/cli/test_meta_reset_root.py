@@ -1,7 +1,5 @@
 """`quorate meta user reset-root` on the directory of a simulated broker."""
 
-from __future__ import annotations
-
 import pytest
 from structlog.testing import capture_logs
 

@@ -1,7 +1,5 @@
 """`quorate meta snapshot save --salvage` on directories that release 0.11.0 has damaged."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

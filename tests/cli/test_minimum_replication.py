@@ -1,7 +1,5 @@
 """`min.replication.factor` on the paths by which topics are created or shrunk."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

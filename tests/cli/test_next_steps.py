@@ -1,7 +1,5 @@
 """A refusal names a next step, and that step works."""
 
-from __future__ import annotations
-
 import click
 import pytest
 

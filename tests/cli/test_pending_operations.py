@@ -1,8 +1,6 @@
 """The commands request operations, and the controller completes them, whatever happens to
 either."""
 
-from __future__ import annotations
-
 import json
 from unittest.mock import patch
 

@@ -1,7 +1,5 @@
 """A dry run says what would happen, and changes nothing. Lists have their details."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

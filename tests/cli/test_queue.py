@@ -1,7 +1,5 @@
 """`quorate queue work`: what an exit code means, and which messages a worker locks."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """The worker of `quorate queue work` on simulated brokers that are 150 ms away."""
 
-from __future__ import annotations
-
 from collections import Counter
 from types import SimpleNamespace
 

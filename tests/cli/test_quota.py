@@ -1,7 +1,5 @@
 """`quorate quota` without a cluster: units, and wrong arguments."""
 
-from __future__ import annotations
-
 import pytest
 
 from cli.exits import ExitCode, exit_code

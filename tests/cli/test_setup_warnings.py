@@ -1,7 +1,5 @@
 """The warnings of `config lint` and `storage format`, and the setups that must get none."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """`quorate jepsen simulate`: what is printed, and what is kept."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,8 +1,6 @@
 """`quorate txn` on a simulated broker: transactions that its coordinator knows, and one that nobody
 knows."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

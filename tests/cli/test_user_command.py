@@ -1,8 +1,6 @@
 """A command that we run ends with all its children."""
 # ruff: noqa: F811
 
-from __future__ import annotations
-
 import os
 import pty
 import signal

@@ -1,7 +1,5 @@
 """No option of any command that is a duration, a size or a separator is without units."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

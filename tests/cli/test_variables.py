@@ -1,7 +1,5 @@
 """A shell that is set up for the commands can start a broker."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -5,8 +5,6 @@ Its root has this machine's programs and this checkout, or the files in $IMAGE_R
 exported image.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 The images are kept in the user's cache, so a second build only repeats the steps that have changed.
 """
 
-from __future__ import annotations
-
 import ast
 import fcntl
 import os

@@ -1,7 +1,5 @@
 """The chart in a real control plane. Kubernetes' controller makes the pods; this runs them."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The chart's pods from bootstrapping to the loss of all volumes, and its values."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

@@ -1,7 +1,5 @@
 """What the chart's files must say, as far as that needs no Helm."""
 
-from __future__ import annotations
-
 import re
 
 import raftlog

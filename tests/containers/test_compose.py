@@ -1,7 +1,5 @@
 """The compose files, and variables as Kafka's users write them."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """The entry point's settings and decisions."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

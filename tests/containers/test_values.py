@@ -1,7 +1,5 @@
 """What the chart makes of values, as users write them."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -5,8 +5,6 @@ An input begins with a byte of options. Where it is a list, SEPARATOR divides it
 adds lengths and checksums, so that mutations get past them. No store outlives its input.
 """
 
-from __future__ import annotations
-
 TARGETS = ("http2", "grpc", "gateway", "snapshots", "peers", "fields")
 SEPARATOR = b"\xfe~\xfd"
 ITEMS_MAX = 64

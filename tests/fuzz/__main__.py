@@ -3,8 +3,6 @@
 Corpora and failing inputs are kept in build/fuzz/TARGET. `--replay FILE` runs one input.
 """
 
-from __future__ import annotations
-
 import argparse
 import resource
 import subprocess

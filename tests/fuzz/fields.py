@@ -1,8 +1,6 @@
 """Well-formed requests with odd values in their fields: numbers of any size, other types, texts
 that are nearly addresses. The input is a list of choices, so mutations never break the syntax."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from collections.abc import Sequence

@@ -1,8 +1,6 @@
 """The JSON gateway: the items are the reads of a connection. With FRAMED, each is a route's number,
 a token's, and a body."""
 
-from __future__ import annotations
-
 from metadata.store.etcd.gateway.json_messages import write
 from tests.fuzz import divided, joined
 from tests.fuzz.requests import methods, sessions

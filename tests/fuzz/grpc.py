@@ -1,7 +1,5 @@
 """gRPC's messages and the services: an item is a method's number, flags, and a message."""
 
-from __future__ import annotations
-
 import gzip
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """HTTP/2: the items are the reads of a connection. With FRAMED, frames without their lengths."""
 
-from __future__ import annotations
-
 from hpack import Encoder
 
 from metadata.store.etcd.grpc import frames

@@ -4,8 +4,6 @@ The items are frames without their lengths. Raft's messages reach a state machin
 entry: members trust the content of their leader's log, which is checked before it is proposed.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import cache, partial
 from typing import Any

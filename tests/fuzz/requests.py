@@ -1,7 +1,5 @@
 """Valid requests for all methods of etcd's API, in sequences that make sense."""
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Any
 

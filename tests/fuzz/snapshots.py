@@ -1,7 +1,5 @@
 """Snapshot files, ours and etcd's. One that is accepted has to give a store that works."""
 
-from __future__ import annotations
-
 from hashlib import sha256
 from struct import Struct
 

@@ -1,7 +1,5 @@
 """The store behind the parsers, and a connection to its etcd API."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from functools import cache

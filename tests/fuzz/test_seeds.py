@@ -1,7 +1,5 @@
 """The seeds of the fuzz targets are valid, and get past the parsers."""
 
-from __future__ import annotations
-
 from importlib import import_module
 
 import pytest

@@ -3,8 +3,6 @@
 `compiled_build.py` runs this in both builds, and compares.
 """
 
-from __future__ import annotations
-
 import json
 from random import Random
 

@@ -1,7 +1,5 @@
 """The real build beside plain Python. `make guards` makes it, and runs this file."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 Tests that replace methods, or pass fakes for classes, only work in plain Python.
 """
 
-from __future__ import annotations
-
 from raftlog.launcher import compiled
 
 assert compiled.use(), "there is no build of these sources: make compiled"

@@ -1,7 +1,5 @@
 """The store in the real build. `make guards` makes it, and runs this file."""
 
-from __future__ import annotations
-
 import time
 from urllib.request import urlopen
 

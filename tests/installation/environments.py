@@ -7,8 +7,6 @@ those of tables, the registry and single sign-on. The others have the newest rel
 for Kafka, and get quorate from a wheel and from a git URL. All of them need pip's index.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

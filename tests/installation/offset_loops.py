@@ -3,8 +3,6 @@
 `record_loops.py` runs this, so both builds must print the same.
 """
 
-from __future__ import annotations
-
 import zlib
 from random import Random
 

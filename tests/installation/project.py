@@ -1,7 +1,5 @@
 """A user's project whose modules have the names of ours, and of libraries that we import."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 OURS = ("cli", "jepsen", "metadata", "partitions", "raftlog")

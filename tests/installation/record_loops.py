@@ -4,8 +4,6 @@
 and has errors of its own for numbers that do not fit a machine word.
 """
 
-from __future__ import annotations
-
 import hashlib
 from random import Random
 

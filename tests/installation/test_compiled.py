@@ -3,8 +3,6 @@
 `compiled_build.py` tests the real ones.
 """
 
-from __future__ import annotations
-
 import ast
 import os
 import re
@@ -25,7 +23,7 @@ from tests.live.cluster import ROOT
 
 COPIED = ("raftlog/launcher", "raftlog/system", "packaging/compiler")
 LIMITS = "from typing import Final\n\nFACTOR: Final = {}\n"
-SMALL = '''from __future__ import annotations
+SMALL = '''"""A module to compile."""
 
 from dataclasses import dataclass, field
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The package `quorate` on PyPI belongs to somebody else, so nothing may lead to it."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 

@@ -1,7 +1,5 @@
 """`make quorum` runs its command at once, and compiles beside it."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """The wheel in a new environment. `make interop ONLY=install` has the other ways to install."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -7,5 +7,3 @@ alone. All else is run against quorate and Apache Kafka, and both columns are pr
 `passing.txt` names what passes on quorate: what no longer does is an error, and what passes now
 belongs there.
 """
-
-from __future__ import annotations

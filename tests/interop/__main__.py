@@ -3,8 +3,6 @@
 Exit code 1 when something that used to pass on quorate does not, or when `comparison` fails.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

@@ -1,7 +1,5 @@
 """The administrative commands of `quorate` and its console, against one broker of Apache Kafka."""
 
-from __future__ import annotations
-
 import io
 import re
 import tempfile

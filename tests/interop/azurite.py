@@ -1,7 +1,5 @@
 """Azurite, Microsoft's emulator of Azure Blob Storage: on loopback, without its telemetry."""
 
-from __future__ import annotations
-
 import base64
 import hmac
 import os

@@ -4,8 +4,6 @@ Each place that writes batches fills a topic for each codec, with small and larg
 clients read these at the same time, and one more record when they have reached the end.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing
 from functools import partial

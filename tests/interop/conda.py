@@ -1,7 +1,5 @@
 """Finds programs of conda-forge, and installs those that are missing with micromamba."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The pages of `quorate console`, for a broker of Apache Kafka with what `groups.prepare` made."""
 
-from __future__ import annotations
-
 import re
 
 from tests.cli.servers.console.process import get, serving

@@ -1,7 +1,5 @@
 """The integration tests of franz-go, a client library in Go, of the version in `go.mod`."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

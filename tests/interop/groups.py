@@ -1,7 +1,5 @@
 """Groups of all kinds and an open transaction, for the commands of `administration`."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 from confluent_kafka import Consumer, Producer

@@ -13,8 +13,6 @@ Exit code 1 if a verdict differs that is not listed in `DIFFERENT`, or for anoth
 there are no histories.
 """
 
-from __future__ import annotations
-
 import json
 import lzma
 import re

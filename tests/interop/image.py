@@ -1,7 +1,5 @@
 """The image, built by podman, as the three brokers of `packaging/compose/three.yaml`."""
 
-from __future__ import annotations
-
 import json
 import secrets
 import sys

@@ -4,8 +4,6 @@ Each installation runs `quorate dev`, the fixture and a short suite, in a projec
 our names. Run as root, the user is `nobody`.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import pwd

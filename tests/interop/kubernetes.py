@@ -1,7 +1,5 @@
 """A real kube-apiserver on loopback, which stores its objects in etcd or in what acts like it."""
 
-from __future__ import annotations
-
 import json
 import secrets
 import socket

@@ -3,8 +3,6 @@
 The rules keep their queries, but wait seconds instead of minutes before they fire.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import tempfile

@@ -1,8 +1,6 @@
 """The page on moving from Apache Kafka, typed as it is printed, while a producer and a group are at
 work. The group has to see each committed record once."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

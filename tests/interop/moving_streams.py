@@ -4,8 +4,6 @@ It purges its repartition topic while the mirror is down, and loses its local st
 Its counts have to go on without a gap or a repetition.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Installs packages of npm into the folder `build`."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The main job on conda-forge's Pythons, each with the wheel in a new environment."""
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 from pathlib import Path

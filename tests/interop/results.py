@@ -1,7 +1,5 @@
 """What became of a call of a tool, or of a test."""
 
-from __future__ import annotations
-
 import traceback
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple

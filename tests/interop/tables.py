@@ -1,7 +1,5 @@
 """`quorate.read_table` reads a broker of Apache Kafka, as it reads ours in CI."""
 
-from __future__ import annotations
-
 import traceback
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """How results of Go's tests are read."""
 
-from __future__ import annotations
-
 import json
 
 from tests.interop.franz import parse

@@ -1,7 +1,5 @@
 """What counts as wrong output of a program that was killed."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

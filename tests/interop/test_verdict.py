@@ -1,7 +1,5 @@
 """What `make interop` complains of."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 from contextlib import nullcontext
 from unittest.mock import Mock

@@ -3,8 +3,6 @@
 The servers listen on loopback only, without telemetry, and the brokers get fixed credentials.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Calls of Kafka's command-line tools, in their order: later ones use what earlier ones made."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 BOOTSTRAP = "BOOTSTRAP"

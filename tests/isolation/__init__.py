@@ -10,8 +10,6 @@ In pytest's process, and in every Python process that inherits its environment:
 Processes in a network namespace of a test are free, since all servers there are the test's.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import socket

@@ -4,8 +4,6 @@ Python runs this file at its start if the folder is on PYTHONPATH. It imports no
 does not import anyway, because some tests count the modules of a command.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -1,7 +1,5 @@
 """What the isolation refuses. The checks are called by themselves, so nothing is sent anywhere."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Systems in memory: a correct one, and several that sometimes make errors."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Histories in the forms of other programs."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen.analysis import AnalysisOptions, check_model, judge

@@ -1,7 +1,5 @@
 """Deadlines beside an adapter's own threads and children. Each script needs a process."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """The mistakes of an adapter end its run with a sentence."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """After the last heal, a client that fails tries again later, and is replaced if that lasts."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

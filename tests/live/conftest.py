@@ -1,7 +1,5 @@
 """Fixtures for live tests; what brokers logged is shown when a test fails."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A topic and a group of consumers that read it."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

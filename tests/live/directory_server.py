@@ -1,7 +1,5 @@
 """A real slapd on loopback, with a few users. Only the broker's account may search for them."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Programs of docs/examples, run as a reader runs them."""
 
-from __future__ import annotations
-
 import os
 import queue
 import re

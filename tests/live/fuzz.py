@@ -4,8 +4,6 @@ Beside the frames a usual client writes and reads. At the end every broker has t
 had, the usual client works, memory did not grow in the second half, and the logs stayed small.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import socket

@@ -9,8 +9,6 @@ All groups live through the same story at the same time, on one cluster:
 3. All brokers are killed and started: what was committed still is, and the members go on.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import threading

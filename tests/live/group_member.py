@@ -6,8 +6,6 @@ It prints `partition offset` for each record it has processed, and commits after
 makes it leave the group and end with 0.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import signal

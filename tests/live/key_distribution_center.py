@@ -1,7 +1,5 @@
 """A real Kerberos server on loopback, with a broker and a user."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A producer that writes while brokers come and go, and the reckoning afterwards."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import Counter

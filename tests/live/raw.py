@@ -1,7 +1,5 @@
 """A plain socket to a broker: frames as the test wants them, well-formed or not."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -6,8 +6,6 @@ It prints `accepted OFFSET` for each record whose acknowledgement is stored. One
 `holds OFFSET` for those of its first poll, and does nothing more.
 """
 
-from __future__ import annotations
-
 import signal
 import sys
 

@@ -1,8 +1,6 @@
 """Admin clients: what they have made can be used through any broker, and no broker's death stops
 them."""
 
-from __future__ import annotations
-
 import pytest
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic

@@ -1,7 +1,5 @@
 """The admin port of real brokers: what they tell while clients work and while brokers die."""
 
-from __future__ import annotations
-
 import json
 import socket
 import threading

@@ -1,7 +1,5 @@
 """`quorate dev` and a container's entry point take the file of `quorate apply`."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

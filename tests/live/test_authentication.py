@@ -1,7 +1,5 @@
 """Authentication with each mechanism and each client library, and users who come and go."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """The fixture `kafka` with injected faults, in a project of its own."""
 
-from __future__ import annotations
-
 import re
 import signal
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Bytes that are no requests: the connection ends with one log line, the broker goes on."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Two new brokers get their share of the partitions while a producer writes."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterator

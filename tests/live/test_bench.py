@@ -1,7 +1,5 @@
 """`quorate bench` against real brokers, with TLS and authentication."""
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

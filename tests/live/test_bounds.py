@@ -1,8 +1,6 @@
 """A real broker with all settings at one of their bounds: sockets, timers and the process of
 compactions are not in the simulation that tries them one by one (tests/partitions/sim/bounds)."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """`quorate debug bundle` of a cluster that has lost a broker, and of one that has lost them all."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """What a program does with a Kafka cluster, with every client library that there is for Python."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """kcat: librdkafka of another year, driven as a shell script would."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

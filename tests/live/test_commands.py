@@ -1,7 +1,5 @@
 """The commands of the README against real brokers."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Compacted topics on real brokers, with processes of their own for the work."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Clients that connect, and do not behave: the others are served, memory and logs have bounds."""
 
-from __future__ import annotations
-
 import resource
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Groups whose partitions the broker assigns, with librdkafka (`group.protocol=consumer`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Bytes of a partition's file change on a leader's disk, under real clients."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Descriptions, elections and assignments by hand, through the admin clients that people use."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

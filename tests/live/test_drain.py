@@ -1,7 +1,5 @@
 """`quorate broker drain` on a cluster that runs."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

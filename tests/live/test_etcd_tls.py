@@ -1,7 +1,5 @@
 """The store of a broker over TLS, for clients with certificates."""
 
-from __future__ import annotations
-
 import json
 import ssl
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """`quorate dev` and its brokers, when one of them ends."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """A broker on real file systems uses the space that there is, and stops before a write fails."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

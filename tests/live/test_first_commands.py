@@ -1,7 +1,5 @@
 """Units, ranges of records, several topics and groups, and Kafka's files, against real brokers."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

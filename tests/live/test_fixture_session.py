@@ -1,7 +1,5 @@
 """Whole sessions on the fixture `kafka`: no test affects another one, and nothing is left."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import socket

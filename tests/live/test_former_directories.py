@@ -5,8 +5,6 @@ is of 2026-12-23: its broker got 20 records, which the group `billing` read and 
 stopped. After another start it got 10 more, and was killed.
 """
 
-from __future__ import annotations
-
 import ast
 import json
 import tarfile

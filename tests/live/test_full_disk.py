@@ -1,8 +1,6 @@
 """One broker's disk is full to the last byte, and a topic is created: nobody reads what is no
 longer true, and with space again the whole cluster serves."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import threading

@@ -4,8 +4,6 @@ Most commands run in the test's process, which is what they cost least in; those
 there at the same time, or are interrupted, are processes.
 """
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Consumer groups: real clients share topics, come and go, and brokers die under them."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """A user who is taken out of a group loses its rights at the next authentication."""
 
-from __future__ import annotations
-
 import json
 import time
 from contextlib import contextmanager

@@ -1,8 +1,6 @@
 """A cluster that grows, loses two of its first brokers and the disk of the third, and still has
 everything."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

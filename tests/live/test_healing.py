@@ -1,7 +1,5 @@
 """Five brokers with automatic balancing heal under load, without an operator."""
 
-from __future__ import annotations
-
 import json
 import shutil
 

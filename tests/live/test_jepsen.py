@@ -1,7 +1,5 @@
 """Runs with real systems under faults: only deliberate bugs cause anomalies."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

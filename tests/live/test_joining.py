@@ -1,7 +1,5 @@
 """A broker that is started beside a cluster: it joins, or says why it cannot."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """GSSAPI with a real Kerberos server."""
 
-from __future__ import annotations
-
 import asyncio
 from importlib.util import find_spec
 from pathlib import Path

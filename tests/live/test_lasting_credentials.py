@@ -1,7 +1,5 @@
 """Long-running programs outlive their sessions, certificates and passwords, and their broker."""
 
-from __future__ import annotations
-
 import json
 import re
 import socket

@@ -1,7 +1,5 @@
 """PLAIN with the users of a real LDAP server."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,8 +1,6 @@
 """Five brokers are cut into three and two: real clients that know one of the three use a partition
 and a group whose majorities are among the two."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from itertools import count, product

@@ -1,7 +1,5 @@
 """The load itself: a test that fails beside it ends with its own error."""
 
-from __future__ import annotations
-
 import socket
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """The Python clients read logs of all shapes. `make interop ONLY=shapes` has the other clients."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen.systems.quorate import Quorate

@@ -3,8 +3,6 @@
 What must never happen is that a wiped voter comes back under its old id.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Callable

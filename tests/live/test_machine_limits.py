@@ -1,7 +1,5 @@
 """A broker with low limits of the operating system serves what it can, and never ends."""
 
-from __future__ import annotations
-
 import os
 import resource
 import socket

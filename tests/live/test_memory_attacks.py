@@ -1,7 +1,5 @@
 """Many connections that want memory for what never comes: it is bounded, and others are served."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections.abc import Iterator

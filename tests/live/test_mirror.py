@@ -1,7 +1,5 @@
 """`quorate mirror` between two running clusters."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A broker under a service manager that waits for READY=1 and watches its loop."""
 
-from __future__ import annotations
-
 import os
 import socket
 from functools import partial

@@ -1,7 +1,5 @@
 """Four brokers, of which three vote: the fourth serves like the others."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Clients that are not librdkafka: what each writes, the command line reads, and back."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import shutil

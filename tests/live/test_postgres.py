@@ -1,7 +1,5 @@
 """PostgreSQL shows the anomalies that its manual allows at each isolation level, and no others."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Quotas as clients feel them: told, waited for, and never more than allowed."""
 
-from __future__ import annotations
-
 import json
 import time
 from typing import Any

@@ -1,7 +1,5 @@
 """A consumer with `client.rack` reads from the replica there, and goes on when that is gone."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What a client did it sees, without waiting: positions it committed, records it was told of."""
 
-from __future__ import annotations
-
 import asyncio
 
 import aiokafka

@@ -1,7 +1,5 @@
 """The standard library's sources, line by line, through a cluster whose brokers die in turn."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator
 from itertools import islice

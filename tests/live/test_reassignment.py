@@ -1,7 +1,5 @@
 """Partitions that move between brokers under load, and a broker that leaves for good."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The reckoning after a load finds what must never happen. No broker is started here."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Two of three data directories are gone: the third goes on by force, as the runbook says."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """An idempotent producer whose topic is deleted and made anew under it goes on (KIP-360)."""
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Requests that are well-formed and wrong: Kafka's error, and the connection stays."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from typing import Any

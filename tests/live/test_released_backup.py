@@ -1,7 +1,5 @@
 """Backups that earlier releases have begun are restored and continued."""
 
-from __future__ import annotations
-
 import copy
 import json
 import os

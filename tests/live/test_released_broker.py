@@ -1,7 +1,5 @@
 """What a broker of an earlier release has left waiting is delivered after the upgrade."""
 
-from __future__ import annotations
-
 import json
 import time
 

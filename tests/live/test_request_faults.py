@@ -1,7 +1,5 @@
 """Real clients meet the fixture's faults: a careless application fails, a careful one not."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import closing

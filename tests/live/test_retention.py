@@ -1,7 +1,5 @@
 """Old records go: by size, by age, by request; and a broker that missed it catches up."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from pathlib import Path

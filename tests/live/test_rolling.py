@@ -1,7 +1,5 @@
 """Brokers that stop hand over what they lead."""
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

@@ -1,7 +1,5 @@
 """`quorate dev --secure`: its users may do what they should, and commands say what is wrong."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import ssl

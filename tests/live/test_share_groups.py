@@ -1,7 +1,5 @@
 """Share groups: workers of one queue, one of which is killed while it has records."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections import Counter

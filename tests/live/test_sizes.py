@@ -1,7 +1,5 @@
 """Batches of the sizes at which sockets are read and written in another way."""
 
-from __future__ import annotations
-
 import time
 from random import Random
 

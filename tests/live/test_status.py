@@ -1,7 +1,5 @@
 """`quorate cluster status` while brokers die: what it says is true when it says it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

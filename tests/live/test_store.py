@@ -1,7 +1,5 @@
 """The embedded store of real brokers, as programs beside them use it."""
 
-from __future__ import annotations
-
 import pytest
 
 import metadata.blocking

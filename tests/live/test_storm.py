@@ -1,8 +1,6 @@
 """Brokers are killed on a busy machine, while hundreds of partitions are written to: the elections
 come to an end. `make bench PARTS=storm` says how soon, with thousands of them."""
 
-from __future__ import annotations
-
 import pytest
 
 from bench.storm import busy_loops

@@ -1,7 +1,5 @@
 """Write-ahead logs damaged by hand on a majority of stopped brokers: they say so and stay down."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """What others get for their tests: the fixture `kafka`, in a project that is not ours."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Tiered storage from end to end: broker processes, with a folder and with an S3 server."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """Clients and brokers over TLS: every library, certificates as names, renewal under load."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """Runs the examples of docs/jepsen."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -3,8 +3,6 @@
 One of 0.9.0 refuses that, and is upgraded all at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 

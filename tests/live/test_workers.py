@@ -1,7 +1,5 @@
 """Three brokers on one machine with one settings file, while they are killed and stopped."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

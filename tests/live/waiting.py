@@ -1,7 +1,5 @@
 """Waiting for conditions in other processes, with a time-out that says what was waited for."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from typing import TypeVar

@@ -1,7 +1,5 @@
 """No step of the cluster's metadata or of the store grows with the state."""
 
-from __future__ import annotations
-
 from metadata.cluster import records as r
 from metadata.cluster.image import snapshot
 from metadata.store.state import machine

@@ -1,7 +1,5 @@
 """Calls between nodes: hostile frames close the connection and reach no handler."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import cbor2

@@ -5,8 +5,6 @@ the last counts. Otherwise it has commands: either each after `$ ` and followed 
 prints, or a script without output.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import NamedTuple

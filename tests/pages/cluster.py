@@ -1,7 +1,5 @@
 """The cluster of the page on deployment, which other pages begin with."""
 
-from __future__ import annotations
-
 import secrets
 import shutil
 import sys

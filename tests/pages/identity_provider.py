@@ -1,7 +1,5 @@
 """A mock of an identity provider, which gives every client a token."""
 
-from __future__ import annotations
-
 from tests.live.waiting import wait_for
 from tests.pages.reader import SOON_S
 

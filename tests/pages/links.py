@@ -1,7 +1,5 @@
 """The headings and the links of a Markdown page."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

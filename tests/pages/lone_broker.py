@@ -1,7 +1,5 @@
 """Starts a broker with small files on a machine of the manual."""
 
-from __future__ import annotations
-
 from tests.live.waiting import wait_for
 from tests.pages.reader import SOON_S
 

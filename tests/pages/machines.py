@@ -5,8 +5,6 @@ can use the printed ports and paths. All share a namespace of processes, which e
 The programs in `bin` stand in for ssh, scp, sudo and systemctl.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import signal

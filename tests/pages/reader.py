@@ -1,7 +1,5 @@
 """Goes through a page from top to bottom, and does what its blocks say."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 

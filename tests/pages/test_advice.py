@@ -1,7 +1,5 @@
 """Advice of the operators' pages that needs no cluster to be checked."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 

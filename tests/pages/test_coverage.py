@@ -1,7 +1,5 @@
 """What is checked without running a page."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Procedures of an operator's first week, typed as the manual prints them."""
 
-from __future__ import annotations
-
 import json
 import re
 from base64 import b64encode

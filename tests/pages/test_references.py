@@ -1,7 +1,5 @@
 """Whatever a Markdown page names exists: links, anchors, files, modules and make targets."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import cache

@@ -3,8 +3,6 @@
 LDAP and Kerberos have real servers. The identity provider is a mock.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

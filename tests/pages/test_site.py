@@ -1,7 +1,5 @@
 """The site of `make docs` builds without warnings, works offline, and covers the public API."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 The provider is a mock. `tests.interop.keycloak` follows the recipe with the real one.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

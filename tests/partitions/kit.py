@@ -1,7 +1,5 @@
 """Record batches, short to write."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from partitions.protocol.records import Record, build_batch

@@ -1,7 +1,5 @@
 """Whoever catches every exception in a broker hands it to the boundary, or raises it again."""
 
-from __future__ import annotations
-
 import ast
 from pathlib import Path
 

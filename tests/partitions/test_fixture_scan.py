@@ -1,7 +1,5 @@
 """The size of the cluster at `kafka_port` is predicted from the source of a project's tests."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """Runs `main_job` with a Python that has quorate installed."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Checks that an SSLContext of this Python begins with OpenSSL's pointer. It needs no library."""
 
-from __future__ import annotations
-
 import ctypes
 import runpy
 import ssl

@@ -1,7 +1,5 @@
 """From Python 3.13 on, clients verify certificates strictly."""
 
-from __future__ import annotations
-
 import re
 import ssl
 import subprocess

@@ -1,7 +1,5 @@
 """Names that resolve late, slowly, or only to IPv6. The resolver is a stand-in for loopback."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

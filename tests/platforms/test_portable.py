@@ -1,7 +1,5 @@
 """The main job in processes that lack all that only Linux has."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

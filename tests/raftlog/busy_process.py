@@ -4,8 +4,6 @@ Callbacks that are due meanwhile are queued. Timers and deferred calls run befor
 outside, because a real loop checks its timers before it reads its sockets.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import Any

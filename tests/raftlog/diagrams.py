@@ -1,7 +1,5 @@
 """Draws a state machine's table for the docs."""
 
-from __future__ import annotations
-
 
 def diagram(first, transitions) -> str:
     """A Mermaid state diagram, from the first state and the next state by (state, event)."""

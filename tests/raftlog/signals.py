@@ -1,7 +1,5 @@
 """Raises exceptions as a program's signal handlers do."""
 
-from __future__ import annotations
-
 import dis
 import linecache
 import signal

@@ -1,7 +1,5 @@
 """Addresses: one grammar for settings, commands and the embedded store."""
 
-from __future__ import annotations
-
 import pytest
 
 from raftlog.addresses import InvalidAddress, join, normal, split

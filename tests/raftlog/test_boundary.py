@@ -1,7 +1,5 @@
 """Which exceptions end a request or a turn, and which the process."""
 
-from __future__ import annotations
-
 import pytest
 from structlog.testing import capture_logs
 

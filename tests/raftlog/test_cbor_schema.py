@@ -1,7 +1,5 @@
 """Schemas: only values within their types and bounds are unpacked, and errors name the field."""
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Any, NamedTuple
 

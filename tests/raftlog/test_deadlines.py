@@ -1,7 +1,5 @@
 """Deadlines of many items: on time, and not remembered for longer than they matter."""
 
-from __future__ import annotations
-
 from raftlog.deadlines import STALE_MAX, Deadlines
 from raftlog.testing.reactor import VirtualReactor
 from tests.partitions.broker.api.fakes import ManualReactor

@@ -1,7 +1,5 @@
 """Ports that are picked for local clusters."""
 
-from __future__ import annotations
-
 import random
 import socket
 

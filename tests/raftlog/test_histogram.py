@@ -1,7 +1,5 @@
 """The histogram of powers of two."""
 
-from __future__ import annotations
-
 from hypothesis import example, given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """The exception of a signal handler is told from the interrupted code's own."""
 
-from __future__ import annotations
-
 import inspect
 import signal
 import sys

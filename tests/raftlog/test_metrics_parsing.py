@@ -1,7 +1,5 @@
 """What `exposition` writes, `parsing` reads."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.ops.collector import TABLE

@@ -1,7 +1,5 @@
 """Every way of reading without a wait tells cold pages from those in memory."""
 
-from __future__ import annotations
-
 import errno
 import os
 import threading

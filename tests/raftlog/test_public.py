@@ -1,7 +1,5 @@
 """What `import raftlog` offers: documented, complete, and free of trio."""
 
-from __future__ import annotations
-
 import ast
 import importlib
 import inspect

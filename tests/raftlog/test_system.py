@@ -1,7 +1,5 @@
 """Both ways of `raftlog.system` do the same, and no other module needs Linux."""
 
-from __future__ import annotations
-
 import ast
 import errno
 import fcntl

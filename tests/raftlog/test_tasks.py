@@ -1,7 +1,5 @@
 """The driver of coroutines, and the pauses between retries."""
 
-from __future__ import annotations
-
 import gc
 
 import pytest

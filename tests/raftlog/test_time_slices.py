@@ -1,7 +1,5 @@
 """Long work lets the event loop read its sockets."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 from raftlog.time_slices import TURN_US, TimeSlices

@@ -1,7 +1,5 @@
 """Plain CBOR: what is refused is refused before anything is built, and the rest is unchanged."""
 
-from __future__ import annotations
-
 import tracemalloc
 from typing import Any
 

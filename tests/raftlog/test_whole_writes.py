@@ -1,7 +1,5 @@
 """No process of ours takes a short write to an unbuffered stream for a whole one."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal

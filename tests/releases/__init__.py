@@ -1,7 +1,5 @@
 """What each release stored, what the last one offered, and the scripts that record it."""
 
-from __future__ import annotations
-
 import io
 import json
 import subprocess

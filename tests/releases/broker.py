@@ -1,7 +1,5 @@
 """One broker of any release, on free ports, and requests to it."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Producers and members of groups, request by request: a test can continue what they began."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass
 from typing import Any

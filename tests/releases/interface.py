@@ -4,8 +4,6 @@
 So this module imports nothing of the tests.
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 import pkgutil

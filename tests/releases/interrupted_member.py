@@ -6,8 +6,6 @@ It runs the members in FOLDER/0, FOLDER/1 and so on, prints each acknowledged ke
 the put after the first PUTS.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import sys

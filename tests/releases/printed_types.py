@@ -1,7 +1,5 @@
 """Asks mypy which named tuples, dataclasses and enums are stored, sent or printed by name."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The code that `Boundary.protect` covers. It names modules, so moved code would lose that."""
 
-from __future__ import annotations
-
 import ast
 import pkgutil
 import re

@@ -1,7 +1,5 @@
 """Everything that a broker has stored, as its clients see it."""
 
-from __future__ import annotations
-
 import json
 import zlib
 from typing import Any

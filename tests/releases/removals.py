@@ -1,7 +1,5 @@
 """Compares two interfaces, and what differs with the changelog's table of removals."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import reduce

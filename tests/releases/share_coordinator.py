@@ -5,8 +5,6 @@ state and whether it is an update. For each case it prints the writes' errors, t
 and the log. All bytes are in hexadecimal.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections import deque

@@ -6,8 +6,6 @@ a module or a class, says where they were, and may be moved or renamed. A spelli
 found by the walk, but is no data.
 """
 
-from __future__ import annotations
-
 import ast
 import pkgutil
 import re

@@ -1,7 +1,5 @@
 """What the manual of the last release shows still works, except the changelog's removals."""
 
-from __future__ import annotations
-
 import ast
 import json
 import re

@@ -1,7 +1,5 @@
 """A rename changes no name that is also data, and takes no code out of its protection."""
 
-from __future__ import annotations
-
 import re
 
 import msgspec

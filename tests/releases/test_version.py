@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import raftlog
 from metadata.cluster.feature_levels import LEVEL_MAX
 from tests.releases import RELEASES, ROOT

@@ -3,8 +3,6 @@
 python -m tests.releases.write_interface
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

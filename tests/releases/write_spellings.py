@@ -3,8 +3,6 @@
 python -m tests.releases.write_spellings
 """
 
-from __future__ import annotations
-
 import re
 import sys
 

@@ -8,5 +8,3 @@ precise schedule: `replication`, `voting`, `members`, `hosts`.
 
     python -m tests.scenarios    writes docs/internals/scenarios.md
 """
-
-from __future__ import annotations

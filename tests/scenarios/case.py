@@ -1,7 +1,5 @@
 """What a row of the table is, and the files it speaks of."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Scenarios 1 to 12: commits, logs, votes, disks, reads."""
 
-from __future__ import annotations
-
 from jepsen import mutants
 from tests.raftlog.sim.mutants import disks, elections, logs
 from tests.raftlog.sim.mutants import hosts as told

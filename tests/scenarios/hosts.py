@@ -1,7 +1,5 @@
 """Mistakes around the core: disks, engines, partitions."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

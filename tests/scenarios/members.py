@@ -1,7 +1,5 @@
 """Mistakes with configurations, and with replicas that come back."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pytest import MonkeyPatch

@@ -1,7 +1,5 @@
 """docs/internals/scenarios.md, from the table."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from tests.scenarios.case import Case

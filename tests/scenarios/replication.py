@@ -1,7 +1,5 @@
 """Mistakes with appends, commits, snapshots, and leaders that no longer are."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pytest import MonkeyPatch

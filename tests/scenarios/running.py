@@ -1,7 +1,5 @@
 """Running a test of the table by its name, inside this process."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from importlib import import_module
 from inspect import isclass

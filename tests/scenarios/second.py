@@ -1,7 +1,5 @@
 """Scenarios 13 to 17: members, snapshots, storage, sleep; and what was found since (0)."""
 
-from __future__ import annotations
-
 from jepsen import mutants
 from tests.raftlog.sim.mutants import disks
 from tests.raftlog.sim.mutants import members as changed

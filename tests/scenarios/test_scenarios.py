@@ -1,7 +1,5 @@
 """Every test of the table fails when its fix is taken out, and the list is complete."""
 
-from __future__ import annotations
-
 import ast
 
 import pytest

@@ -1,7 +1,5 @@
 """Mistakes with votes, reads and leases."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pytest import MonkeyPatch

@@ -1,7 +1,5 @@
 """`quorate backup create`: copy a running cluster to an object store."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

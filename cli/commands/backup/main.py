@@ -1,7 +1,5 @@
 """The command group `quorate backup` is assembled here from its five subcommands."""
 
-from __future__ import annotations
-
 import click
 
 from cli.commands.backup.create import create

@@ -1,7 +1,5 @@
 """The options that the commands of `quorate backup` share."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Any

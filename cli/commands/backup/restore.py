@@ -1,7 +1,5 @@
 """`quorate backup restore` restores a cluster, or some of its topics, from a backup."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from threading import Event

@@ -1,7 +1,5 @@
 """`quorate backup list`, `verify` and `prune` work on a backup alone, and need no cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import partial
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """`quorate cluster balance`: plans the moves, shows the plan, and carries it out in batches."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

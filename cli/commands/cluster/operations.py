@@ -1,7 +1,5 @@
 """`quorate cluster operations`: lists and cancels the controller's pending operations."""
 
-from __future__ import annotations
-
 import click
 
 from cli.input.completion import complete_brokers, complete_topics

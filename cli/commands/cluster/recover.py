@@ -1,7 +1,5 @@
 """`quorate cluster recover` forces an unclean recovery after the permanent loss of a majority."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import time

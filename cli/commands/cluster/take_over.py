@@ -1,7 +1,5 @@
 """`quorate cluster take-over`: makes a cluster the owner of its objects in tiered storage."""
 
-from __future__ import annotations
-
 import click
 
 from cli.shared_options import Target, dry_run_option, output_option, target_options

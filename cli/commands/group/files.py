@@ -4,8 +4,6 @@ A row is `topic,partition,offset`, or `group,topic,partition,offset` for several
 a spreadsheet would run as a formula is written with an apostrophe before it, which reading removes.
 """
 
-from __future__ import annotations
-
 import csv
 import io
 import re

@@ -1,7 +1,5 @@
 """`quorate group`, with its commands that list, describe and delete groups."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

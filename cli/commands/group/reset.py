@@ -1,7 +1,5 @@
 """`quorate group reset-offsets` moves groups' offsets. It is a dry run without --execute."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from pathlib import Path

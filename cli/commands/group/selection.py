@@ -1,7 +1,5 @@
 """The commands of `quorate group` choose their groups by name, or with `--all-groups`."""
 
-from __future__ import annotations
-
 import click
 
 from cli.input.completion import complete_groups

@@ -1,7 +1,5 @@
 """The hidden command that runs the brokers for the pytest fixture `kafka`."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from contextlib import ExitStack

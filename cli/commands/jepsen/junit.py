@@ -1,7 +1,5 @@
 """The option `--junit FILE` of `run`, `test-all` and `analyze` writes results as JUnit XML."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

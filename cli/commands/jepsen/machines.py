@@ -1,7 +1,5 @@
 """Options that choose where a Jepsen run's nodes are: on this machine, or on others over SSH."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from functools import wraps
 from importlib.util import find_spec

@@ -1,7 +1,5 @@
 """The command group `quorate jepsen` is assembled here from its subcommands."""
 
-from __future__ import annotations
-
 import click
 
 from cli.commands.jepsen.brokers import brokers

@@ -1,7 +1,5 @@
 """`quorate jepsen mutants`: does the suite detect bugs that are planted in quorate?"""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
 from pathlib import Path

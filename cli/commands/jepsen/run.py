@@ -1,7 +1,5 @@
 """`quorate jepsen run` and `test-all` test real processes under faults."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

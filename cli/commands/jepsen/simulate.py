@@ -1,8 +1,6 @@
 """`quorate jepsen simulate` runs the suite's workloads on brokers with a virtual network and
 disk."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import random

@@ -1,7 +1,5 @@
 """`quorate jepsen analyze`, `list` and `serve` check and show the runs that are stored on disk."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from pathlib import Path

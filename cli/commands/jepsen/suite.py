@@ -1,7 +1,5 @@
 """The commands of `quorate jepsen` share these exit codes, options and output of verdicts."""
 
-from __future__ import annotations
-
 import signal
 import threading
 from pathlib import Path

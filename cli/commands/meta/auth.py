@@ -1,7 +1,5 @@
 """`quorate meta auth`, `user` and `role` control who may use a key-value store, and which keys."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any

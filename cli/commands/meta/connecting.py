@@ -1,7 +1,5 @@
 """Connects to a key-value store for one command, and converts its errors into Failed errors."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, TypeVar
 

@@ -1,7 +1,5 @@
 """`quorate meta lock` and `elect` hold a lock or a leadership for as long as a command runs."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

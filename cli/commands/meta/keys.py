@@ -1,7 +1,5 @@
 """`quorate meta get`, `put`, `del`, `range` and `compact` read and change a store's keys."""
 
-from __future__ import annotations
-
 import os
 import sys
 from functools import partial

@@ -1,7 +1,5 @@
 """`quorate meta lease` manages leases, whose keys are deleted unless the lease is kept alive."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

@@ -1,7 +1,5 @@
 """The command group `quorate meta` is assembled here from its subcommands."""
 
-from __future__ import annotations
-
 import click
 
 from cli.commands.meta.auth import auth, role, user

@@ -1,7 +1,5 @@
 """`quorate meta member` lists and changes the members of a running key-value store."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import click

@@ -1,7 +1,5 @@
 """`quorate meta status` queries each given member separately, and shows its view of the store."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

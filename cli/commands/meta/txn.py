@@ -7,8 +7,6 @@ A transaction is lines of words, quoted as in a shell. The first word is the kin
     else put KEY VALUE [LEASE] | get KEY | del KEY
 """
 
-from __future__ import annotations
-
 import io
 import os
 import re

@@ -1,7 +1,5 @@
 """`quorate meta watch`: print changes as they happen."""
 
-from __future__ import annotations
-
 import os
 import stat
 import sys

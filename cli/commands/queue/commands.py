@@ -1,7 +1,5 @@
 """Runs a shell command for a queue's message, and turns its exit code into an acknowledgement."""
 
-from __future__ import annotations
-
 import os
 import re
 import selectors

@@ -1,7 +1,5 @@
 """`quorate queue dead-letters` prints a queue's failed messages, or sends them to it again."""
 
-from __future__ import annotations
-
 import sys
 import time
 from functools import partial

@@ -1,7 +1,5 @@
 """Tracks how long a worker's acquisition locks are certainly valid, by the worker's own clock."""
 
-from __future__ import annotations
-
 import time
 
 from partitions.clients.kafka import ClientError

@@ -1,7 +1,5 @@
 """Creates the producer with which `quorate queue send` writes to a queue."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from cli.commands.produce import BUFFER_KIB, GUARANTEES, require_topic

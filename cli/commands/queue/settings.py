@@ -1,7 +1,5 @@
 """The options of `queue create` and `queue alter` that become settings of the share group."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

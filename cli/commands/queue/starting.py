@@ -4,8 +4,6 @@ The operating system's errors mislead: for a script with CRLF line endings, it r
 no such file.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

@@ -1,7 +1,5 @@
 """`quorate queue work` runs a shell command for each message of a queue."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections import Counter

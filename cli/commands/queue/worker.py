@@ -1,7 +1,5 @@
 """A queue's worker acquires messages, runs several commands at once, and renews their locks."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """`quorate topic`, with its commands that create, show, change and delete topics."""
 
-from __future__ import annotations
-
 import fnmatch
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """`quorate topic restore` recreates a tiered topic from the object store alone."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING

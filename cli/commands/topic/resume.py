@@ -3,8 +3,6 @@
 A leader stops both if the object store has records of its partition that its own log does not know.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import click

@@ -1,7 +1,5 @@
 """Dump a partition's compacted segments and their indexes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from cli.offline.dump import segments

@@ -1,7 +1,5 @@
 """Walk a broker's data directory for `quorate log dump`, and choose the parser for each file."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Define one line of `quorate log dump`, and format it as text or JSON."""
 
-from __future__ import annotations
-
 import base64
 import dataclasses
 import json

@@ -3,8 +3,6 @@
 Payloads are only decoded for the metadata group.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A file system that can only read, so that a dump cannot change a broker's directory."""
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

@@ -1,7 +1,5 @@
 """Dump the records and transaction markers in a batch, and decode those of internal topics."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from types import MappingProxyType

@@ -1,8 +1,6 @@
 """Dump and verify a partition's segments: the record batches in each `.log` file, and the Raft
 metadata in the `.raft` file beside it (its *sidecar*)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -4,8 +4,6 @@ can tell corruption from harmless torn writes.
 This runs the crash recovery of the write-ahead log in memory, without changing any file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path

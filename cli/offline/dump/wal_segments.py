@@ -1,8 +1,6 @@
 """Dump the write-ahead log's segments: their group commits, and the Raft entries and state
 within."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any

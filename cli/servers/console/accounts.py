@@ -1,7 +1,5 @@
 """All browser tabs of one user share connections to the brokers, and a cache of responses."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Coroutine, Sequence
 from typing import Any, Final, TypeVar

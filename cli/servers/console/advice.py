@@ -1,7 +1,5 @@
 """Sum up the cluster's health in a sentence, and suggest a command if something is wrong."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from cli.servers.console.health import DOWN, Health

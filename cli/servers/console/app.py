@@ -1,7 +1,5 @@
 """The console's ASGI application authenticates a request, calls its view and renders the result."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Cache results for all browser tabs of a user, so that the brokers get each request only once."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Detect Raft elections by comparing the leaders and terms in two polls of the cluster."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Mapping
 from dataclasses import dataclass

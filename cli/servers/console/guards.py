@@ -1,7 +1,5 @@
 """Validate a request before its view is called, and define the security headers of responses."""
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Mapping
 from typing import Final

@@ -4,8 +4,6 @@ Each broker is probed by a task of its own, and a page waits only a moment for t
 broker that hangs delays no page: its last response counts until the probe times out.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Iterator
 from copy import copy

@@ -1,7 +1,5 @@
 """Keep the last hour of some metrics in memory: rates of counters, latency quantiles and gauges."""
 
-from __future__ import annotations
-
 import math
 from array import array
 from bisect import bisect_left

@@ -1,7 +1,5 @@
 """The views that log a user in and out."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -3,8 +3,6 @@
 ACLs do not apply to a scrape, so the samples must be filtered before a user sees them.
 """
 
-from __future__ import annotations
-
 import math
 import ssl
 import time

@@ -1,7 +1,5 @@
 """Sort the rows of a long list, and split them into pages."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, Generic, TypeVar

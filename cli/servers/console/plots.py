@@ -1,7 +1,5 @@
 """Define the data of time series plots, which is also sent as JSON, and convert it to SVG paths."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Asks the brokers under which name they know a user, which a token does not tell by itself."""
 
-from __future__ import annotations
-
 from partitions.clients.kafka import ANY, Client, ClientError
 from partitions.protocol.wire import create_delegation_token as schema
 

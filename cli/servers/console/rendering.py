@@ -1,7 +1,5 @@
 """Turns the data of a view into HTML or JSON."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Mapping

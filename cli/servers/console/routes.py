@@ -1,7 +1,5 @@
 """Declare the console's views and their result types, and build the URLs of pages."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, TypeVar

@@ -1,7 +1,5 @@
 """Map cookies to browser sessions. Sessions are kept only in memory, so a restart ends them all."""
 
-from __future__ import annotations
-
 import secrets
 from dataclasses import dataclass, field
 from typing import Any, Final

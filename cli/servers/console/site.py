@@ -1,7 +1,5 @@
 """`Site` holds the state that all requests to one console share."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final

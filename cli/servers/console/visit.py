@@ -4,8 +4,6 @@ It gives access to the request, to the user's Kafka client, and to the cluster's
 metrics, filtered by the user's permissions.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
 from contextlib import suppress

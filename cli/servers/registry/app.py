@@ -3,8 +3,6 @@
 Paths are matched here and not by a web framework, whose routing would cost more than a read by id.
 """
 
-from __future__ import annotations
-
 from typing import Final
 from urllib.parse import parse_qs, unquote
 

@@ -1,7 +1,5 @@
 """Define the request object that the registry's routes get, and the table that collects routes."""
 
-from __future__ import annotations
-
 from codecs import BOM_UTF8
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress

@@ -5,8 +5,6 @@ not exist. All other subjects, and the global and per-context settings, belong t
 topic.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from enum import Enum

@@ -3,8 +3,6 @@
 A user may read a schema if the user may read any subject that has it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Final
 from uuid import UUID

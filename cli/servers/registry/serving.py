@@ -1,7 +1,5 @@
 """Run one instance of the registry on trio: load its topic, serve HTTP, and follow the topic."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Callable
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The routes /config and /mode, globally or for a subject, /contexts and /v1/metadata."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from msgspec import UNSET, Struct, UnsetType, to_builtins

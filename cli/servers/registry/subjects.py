@@ -1,7 +1,5 @@
 """The routes under /subjects and /compatibility list, register, check and delete versions."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Annotated, Any
 

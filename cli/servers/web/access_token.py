@@ -3,8 +3,6 @@
 Such a server does everything with its own credentials, so it must not serve whoever reaches it.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 from typing import Final

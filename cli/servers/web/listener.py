@@ -1,7 +1,5 @@
 """Describe where a web server listens. This module imports little, so that `--help` stays fast."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

@@ -4,8 +4,6 @@ The brokers check the credentials: logging in here means authenticating to a bro
 repeated after every minute of use, so that a changed or deleted password stops working here too.
 """
 
-from __future__ import annotations
-
 import hmac
 import math
 import secrets

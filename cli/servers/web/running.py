@@ -1,7 +1,5 @@
 """Open the port of a command that serves HTTP, and run the command until a signal stops it."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -6,8 +6,6 @@ lifespan events. An unexpected exception fails its request, closes the connectio
 at `HEALTH_PATH`.
 """
 
-from __future__ import annotations
-
 import json
 import socket
 from collections.abc import Awaitable, Callable, MutableMapping

@@ -1,7 +1,5 @@
 """An adapter of `quorate jepsen` for RabbitMQ's quorum queues. It needs `pip install pika`."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Callable
 from contextlib import suppress

@@ -7,8 +7,6 @@ Reads that return less than the same process's last one, before any negative add
 only counted. Jepsen allows them, and a correct quorum read can miss an unacknowledged addition.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

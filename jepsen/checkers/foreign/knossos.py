@@ -1,7 +1,5 @@
 """Knossos's models, in which a read of None is unknown and fits every state."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, Final
 

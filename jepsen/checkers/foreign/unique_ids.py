@@ -1,7 +1,5 @@
 """Checks that no two `generate` operations return the same id."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, Final
 

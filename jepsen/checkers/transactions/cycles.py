@@ -11,8 +11,6 @@ The names are Elle's, after Adya. They depend on the edges of the cycle:
 The name has a suffix if the cycle needs the order within processes, or real time.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from heapq import heappop, heappush

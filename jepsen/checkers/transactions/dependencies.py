@@ -4,8 +4,6 @@ Transactions are numbered in the order of their invocations. `of_versions` needs
 the values of a key were written, which is known from lists that were read.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Any, Final, NamedTuple

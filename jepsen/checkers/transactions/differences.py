@@ -1,7 +1,5 @@
 """Shortens the transactions of an anomaly to what matters: where their reads differ."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 

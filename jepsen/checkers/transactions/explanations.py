@@ -1,7 +1,5 @@
 """Describes anomalies of transactions, as text and as data for drawings."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple

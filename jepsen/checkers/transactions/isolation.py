@@ -5,8 +5,6 @@ cycles that need the order within processes, and `strong` models those that need
 other models, such as read atomic, are defined by anomalies that no checker here finds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import Any, Final
 

@@ -6,8 +6,6 @@ have no known order, so a test should read all lists at the end. The anomalies h
 except for `garbage-read` and `lost-append`, which Elle does not have.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, pairwise

@@ -6,8 +6,6 @@ same logs in different orders is reported, but allowed (G0): Kafka does not keep
 transaction together.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import pairwise

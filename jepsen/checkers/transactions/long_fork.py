@@ -5,8 +5,6 @@ Each key is written once: `[["w", key, value]]`. Keys form groups, and a read ha
 must have all that the other has.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain, pairwise
 from typing import Any

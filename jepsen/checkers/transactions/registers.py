@@ -13,8 +13,6 @@ Like Elle, it does not search for an order of the other writes, which is NP-comp
 anomaly is certain, but lists (`list_append`) reveal more of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 from typing import Any, Final

@@ -2,8 +2,6 @@
 on the same repository at once, with wrong clocks. Afterwards the backup is restored into another
 cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -1,8 +1,6 @@
 """Runs the operations behind `quorate cluster status`, dead-letter replay and the commands that
 move replicas, inside a simulation."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from random import Random
 from typing import Final, TypeVar

@@ -5,8 +5,6 @@ The checks query both clusters directly. They do not use the backup's or mirror'
 which is itself under test.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 from typing import Final

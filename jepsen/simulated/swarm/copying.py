@@ -5,8 +5,6 @@ A command may fail. But if a restore succeeds, or a mirror's promotion (the fail
 topics writable), the copy must equal the source.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from random import Random

@@ -2,8 +2,6 @@
 and then deliver them to a target topic. It cancels pending records, and retries or drops those that
 the target refused. It also checks delay topics after `quorate cluster recover`."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 from typing import Final

@@ -1,8 +1,6 @@
 """Collects the anomalies that a swarm test (a simulation with a random mix of features and faults)
 finds, so that it can continue and report them all at its end."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 

@@ -1,8 +1,6 @@
 """Tests groups, on clusters of their own: on full disks, and while their topics are deleted under
 open transactions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from random import Random
 from typing import Final, NamedTuple

@@ -5,8 +5,6 @@ Of five brokers, one is lost permanently, one gets a full disk, and one gets a c
 random order and while clients write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Final

@@ -5,8 +5,6 @@ Each of the two tests has a simulated cluster of its own, because it may end wit
 rightly refuse to run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from random import Random

@@ -1,7 +1,5 @@
 """Bits flip in the indexes of a running broker. It must rebuild them, and keep its replicas."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from functools import partial

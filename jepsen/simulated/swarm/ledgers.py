@@ -6,8 +6,6 @@ Some records are invalid on purpose: too large, without a key, or against the sc
 may be stored or acknowledged.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection
 from contextlib import suppress

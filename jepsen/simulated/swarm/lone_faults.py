@@ -6,8 +6,6 @@ partition's replicas is untouched, so writes must succeed. And whenever the clus
 health as `ok`, a client must be able to write and read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack
 from random import Random

@@ -5,8 +5,6 @@ Each counter starts a few steps below a value at which it restarts, or at the en
 an earlier release may have left it.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Collection, Iterable
 from dataclasses import replace
 from functools import partial

@@ -4,8 +4,6 @@ Each group has a member that stays, and one that comes and goes. So the epochs e
 run, in empty groups and in others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Coroutine, Iterator, Mapping, Sequence
 from contextlib import suppress
 from random import Random

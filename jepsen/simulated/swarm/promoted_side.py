@@ -5,8 +5,6 @@ cluster, and compares the target's state before and after.
 The checks query the brokers directly, and do not rely on the mirror's own code.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from random import Random
 from typing import Final

@@ -6,8 +6,6 @@ accepts it, always releases it, or rejects it. A job that was replayed from the 
 always accepted.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 from random import Random

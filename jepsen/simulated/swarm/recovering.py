@@ -9,8 +9,6 @@ Sometimes a second broker has survived too. The command is then run on it with t
 first recovery, and interrupted in the same way. That broker must then join the recovered cluster.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from contextlib import suppress

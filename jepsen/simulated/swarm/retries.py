@@ -5,8 +5,6 @@ Random faults seldom lead to this, because clients retry at the next leader long
 one is elected again.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 from typing import Final

@@ -1,8 +1,6 @@
 """Runs one swarm test: an ordinary simulated run, plus the extra workloads, topics, background
 activities and checks that its seed has chosen at random."""
 
-from __future__ import annotations
-
 from collections.abc import Coroutine, Iterator
 from contextlib import redirect_stderr
 from dataclasses import replace

@@ -5,8 +5,6 @@ after that. With all of them sick, they must not take turns at handing over. One
 bad tunnel between two sites, counts as one sick broker, and health must name it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace

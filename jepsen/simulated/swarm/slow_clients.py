@@ -1,7 +1,5 @@
 """Tests a fast producer beside a crowd of slow or stalled ones, on a broker of its own."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Final, NamedTuple
 

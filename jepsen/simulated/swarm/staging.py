@@ -6,8 +6,6 @@ records and topics, and forces stopped uploads to resume. The staging cluster mu
 object. The original must keep all its records and go on uploading.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 from typing import Final

@@ -1,8 +1,6 @@
 """Runs the pre-stop hooks of all brokers' containers during the faults. No two brokers may be
 allowed to stop at once."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from random import Random

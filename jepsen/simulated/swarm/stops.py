@@ -6,8 +6,6 @@ faults begin, so `can-stop` cannot rely on replica lag to detect them. A broker 
 restarted at a new address, which some peers do not know yet.
 """
 
-from __future__ import annotations
-
 from random import Random
 from typing import Final
 

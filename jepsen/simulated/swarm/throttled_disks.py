@@ -1,8 +1,6 @@
 """Saturates throttled disks with small batches, and injects a fault whenever a broker starts or
 stops writing them by reference (`raftlog.engine.references`). No acknowledged batch may be lost."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 from typing import Final

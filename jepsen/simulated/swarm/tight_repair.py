@@ -5,8 +5,6 @@ One of four brokers is lost permanently, and the disks of the others are too sma
 replicas.
 """
 
-from __future__ import annotations
-
 from random import Random
 from typing import Final
 

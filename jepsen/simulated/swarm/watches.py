@@ -1,8 +1,6 @@
 """Checks two invariants by inspecting the simulated brokers' internal state: reassignments never
 leave a partition with too few Raft voters, and an idle cluster's use of resources stops growing."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 from unittest.mock import patch

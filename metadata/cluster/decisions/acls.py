@@ -1,7 +1,5 @@
 """Adding and removing ACLs (Kafka's CreateAcls and DeleteAcls)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from ipaddress import ip_address
 from typing import Final

@@ -15,8 +15,6 @@ Each step improves a measure, and stops when no further change would. So balanci
 changes nothing.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping

@@ -5,8 +5,6 @@ away; only Raft can do that. Each registration gets a new epoch, which fences th
 node's earlier processes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Changing dynamic configurations (Kafka's IncrementalAlterConfigs and AlterConfigs)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from enum import Enum
 from functools import partial

@@ -1,7 +1,5 @@
 """Changing the passwords of users (Kafka's AlterUserScramCredentials)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -1,8 +1,6 @@
 """Records who has set up a share group's dead letters, so that brokers can ask for that client's
 permissions whenever they copy a record."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from metadata.cluster.errors import ErrorCode, MetadataError

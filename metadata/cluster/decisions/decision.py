@@ -1,8 +1,6 @@
 """Defines `Decision`, the records and the response with which the controller handles a request, and
 `Pipeline`, which tracks the metadata as it will be once all proposed records are committed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Generic, NamedTuple, TypeVar
 

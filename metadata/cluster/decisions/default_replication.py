@@ -4,8 +4,6 @@ A new cluster serves as soon as a majority of its voters runs. A voter that has 
 counts like a broker that is down, so that the first topics are replicated like all later ones.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Final
 

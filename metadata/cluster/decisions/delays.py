@@ -4,8 +4,6 @@ A delay topic stays one until it is deleted, so no change of settings abandons r
 The broker that takes the request checks the client's permissions, and that the topic is empty.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from metadata.cluster.errors import ErrorCode, MetadataError

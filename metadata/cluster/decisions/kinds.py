@@ -1,8 +1,6 @@
 """Checks that a topic's settings suit its kind (ordinary, delay or internal) and its state (such as
 being restored). `metadata.cluster.settings.kinds` has the rules."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from metadata.cluster.decisions.tiering import is_tiered

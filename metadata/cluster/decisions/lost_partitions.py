@@ -3,8 +3,6 @@
 This only happens at an operator's request, because the directory may still exist somewhere.
 """
 
-from __future__ import annotations
-
 from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import PENDING_OPERATIONS, require_level

@@ -4,8 +4,6 @@ Internal topics are exempt, because they have settings of their own, and consume
 topic that is already below the minimum may still move, and get more partitions or replicas.
 """
 
-from __future__ import annotations
-
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.settings.brokers import MIN_REPLICATION_FACTOR
 from metadata.cluster.settings.effective import BrokerLayers, broker_value

@@ -1,8 +1,6 @@
 """Decides on renewing the owner token: a random value, kept both in the metadata and in the object
 store, which shows that this cluster, and not a copy of it, owns its folder there."""
 
-from __future__ import annotations
-
 from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.feature_levels import OBJECT_STORE_OWNER, require_level
 from metadata.cluster.image import MetadataImage

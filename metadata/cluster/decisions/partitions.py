@@ -1,7 +1,5 @@
 """Adds partitions to topics, and starts, cancels and completes reassignments."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from types import MappingProxyType
 from typing import NamedTuple

@@ -7,8 +7,6 @@ it, so that it gives up its leaderships and new partitions avoid it. The operati
 effect while that setting does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from metadata.cluster.decisions.balance import Nodes

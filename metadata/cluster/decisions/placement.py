@@ -22,8 +22,6 @@ Brokers that are down only get the replicas that the live ones cannot take. Thes
 live broker is the preferred leader.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from math import gcd

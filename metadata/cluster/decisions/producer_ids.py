@@ -1,7 +1,5 @@
 """Producer ids, allotted to brokers in blocks so that handing one out costs no round trip."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from metadata.cluster.decisions.brokers import require_broker

@@ -1,7 +1,5 @@
 """Changing quotas of clients (Kafka's AlterClientQuotas)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from ipaddress import ip_address
 from typing import Final

@@ -1,8 +1,6 @@
 """Prepares the metadata for a new history, which begins with a forced recovery or with a restore
 from snapshots."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from metadata.cluster.decisions.decision import Decision

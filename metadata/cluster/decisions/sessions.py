@@ -1,7 +1,5 @@
 """Tracks the brokers' heartbeat sessions, which exist only in the controller's memory."""
 
-from __future__ import annotations
-
 from metadata.cluster.image import MetadataImage
 
 

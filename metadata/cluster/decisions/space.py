@@ -1,7 +1,5 @@
 """Refuses the reassignments for which a disk has no space."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 

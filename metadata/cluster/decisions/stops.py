@@ -1,8 +1,6 @@
 """Decides on the stop reservation: a cluster-wide lock that a container takes before it shuts down,
 so that the brokers of two containers do not stop at the same time."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from metadata.cluster.decisions.decision import Decision

@@ -1,8 +1,6 @@
 """Validates the settings of tiered storage. Where Kafka has the same rule, the error begins with
 Kafka's wording, because tools and people search for it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from metadata.cluster.errors import ErrorCode, MetadataError

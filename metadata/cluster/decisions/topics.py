@@ -1,7 +1,5 @@
 """Creating and deleting topics (Kafka's CreateTopics and DeleteTopics)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from types import MappingProxyType

@@ -6,8 +6,6 @@ metadata. Each kind of request also has its own checks, with Kafka's errors; thi
 for a missing one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 

@@ -14,8 +14,6 @@ view without a lock. Rules of this package:
 Start reading at `state`, then `draft` (applying), `delta` (comparing), `snapshot`.
 """
 
-from __future__ import annotations
-
 from metadata.cluster.image.delta import ImageDelta, PartitionChange, ValueChange, difference
 from metadata.cluster.image.draft import apply_records
 from metadata.cluster.image.snapshot import decode_snapshot, encode_snapshot, state_hash

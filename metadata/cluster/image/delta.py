@@ -1,7 +1,5 @@
 """Computes the changes between two images of the metadata, in a deterministic order."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Generic, NamedTuple, TypeVar

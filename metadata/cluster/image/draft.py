@@ -1,8 +1,6 @@
 """Applies an entry's records to the cluster's immutable metadata (`MetadataImage`), which yields a
 new image. The two images share every map that the entry does not change."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from sys import intern

@@ -11,8 +11,6 @@ log, so that replicas can compare their states. The header's checksum (`seal` in
 both the state hash and the position.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from hashlib import sha256
 from struct import Struct, error

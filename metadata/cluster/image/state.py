@@ -1,7 +1,5 @@
 """Defines `MetadataImage`, a broker's immutable copy of the metadata, and the values in it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from types import MappingProxyType

@@ -1,7 +1,5 @@
 """A broker's client of the controller. It forwards operations, registers, and sends heartbeats."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple

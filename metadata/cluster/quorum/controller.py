@@ -5,8 +5,6 @@ and determines when to answer. A broker that does not lead (or whose no-op is no
 answers NOT_CONTROLLER and does nothing.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import partial

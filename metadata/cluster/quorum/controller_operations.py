@@ -5,8 +5,6 @@ has applied the metadata log's entry `index` contains all the changes. Each item
 `[error or null, message or null, values]`.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from metadata import rpc

@@ -10,8 +10,6 @@ arguments, and returns node ids:
     heard_voters  []  ->  [node, ...]
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Set
 from functools import partial
 from typing import Any

@@ -14,8 +14,6 @@ voter first responds to a new leader. For an observer that fetches the log inste
 learner, `end` comes from its last fetch from this broker.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from metadata.cluster.quorum.client import NOT_CONTROLLER

@@ -7,8 +7,6 @@ With null, a broker only reports its disk. With an index, it first waits until i
 entry of the metadata log, and then also lists its replicas.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Final

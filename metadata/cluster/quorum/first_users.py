@@ -5,8 +5,6 @@ writes them to the metadata log, together with the record that creates the clust
 file has no effect. Each voter has one, because any of them may become the first controller.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from metadata.cluster.codec import ENTRY_BYTES_MAX, decode_entry, encode_entry

@@ -1,7 +1,5 @@
 """The Raft groups of a broker that are not partitions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

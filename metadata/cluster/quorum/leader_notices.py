@@ -15,8 +15,6 @@ partitions that they lead themselves:
 Earlier releases ignore that notice, and keep forwarding everything.
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections.abc import Callable, Sequence
 from functools import cache

@@ -9,8 +9,6 @@ A voter that returns with a new data directory counts as a new replica. It first
 learner, and then takes over the vote of its former replica.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -5,8 +5,6 @@ broker's, and deletes its own. Finally one broker writes a marker object. A brok
 joins later, uploads nothing until it sees that marker.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import Enum
 from functools import partial

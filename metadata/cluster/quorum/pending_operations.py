@@ -13,8 +13,6 @@ restarted broker gets the operations from those who elect it. Once the level is 
 decision writes them to the log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial

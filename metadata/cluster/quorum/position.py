@@ -10,8 +10,6 @@ before the request. Once the broker has applied the log up to that index, anythi
 metadata was deleted or never existed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

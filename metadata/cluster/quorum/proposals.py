@@ -15,8 +15,6 @@ For example, of two requests to create one topic, the second is refused with TOP
 only after the first is committed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import TypeVar

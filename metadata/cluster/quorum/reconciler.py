@@ -6,8 +6,6 @@ repeats these steps: take a committed image, ask the brokers about their replica
 reports, so the next controller simply continues.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from itertools import islice

@@ -4,8 +4,6 @@ Every broker has one. Voters elect the controller among them; the others are lea
 the same log without a vote (`metadata.cluster.quorum.members`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from metadata.cluster.codec import level_set_by

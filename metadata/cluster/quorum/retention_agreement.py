@@ -8,8 +8,6 @@ stores the value that keeps the most. `metadata.cluster.settings.retention` has 
     named_retention  []  ->  [[name, value], ...]
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final

@@ -6,8 +6,6 @@ measures its age from when it applied the record. So neither a wrong clock nor a
 makes it expire early.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final
 

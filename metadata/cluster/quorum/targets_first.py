@@ -5,8 +5,6 @@ A delay topic holds records until they are due, and then delivers them to its ta
 must exist first. The request may list the two in any order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from metadata.cluster.decisions.decision import Decision

@@ -11,8 +11,6 @@ partitions for which it is not connected to a majority of the replicas, because 
 leader for them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from typing import Any
 

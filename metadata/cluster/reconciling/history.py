@@ -4,8 +4,6 @@ been fenced, whether copies make progress, and which damaged replicas were recen
 All this is only in memory, so a new controller starts without it.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Hashable, Iterable, Mapping
 from typing import Generic, TypeVar

@@ -1,8 +1,6 @@
 """Plans one step of all pending operations: partition moves, changes of the metadata quorum's
 voters, and the end of the operations that are done."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -6,8 +6,6 @@ than the limit for abandoning it. With a single limit, the changing size of the 
 would make the controller begin and abandon the same copy again and again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 

@@ -29,8 +29,6 @@ Start reading at `definition`, then `table`. The other modules are:
   topics.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from raftlog.lazy_exports import from_modules

@@ -4,8 +4,6 @@ The syntax is Kafka's: `NAME://host:port`, with an IPv6 host in brackets, and an
 interfaces. Port 0 asks the system for a free port, and is only valid for binding.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import urlsafe_b64decode
 from binascii import Error as Base64Error

@@ -1,7 +1,5 @@
 """Settings of brokers: identity, listeners, limits, topic creation, liveness."""
 
-from __future__ import annotations
-
 from metadata.cluster.settings.addresses import (
     VoterAddress,
     parse_address,

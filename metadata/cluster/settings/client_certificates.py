@@ -1,7 +1,5 @@
 """Finds the settings that require client certificates, but would have no effect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 

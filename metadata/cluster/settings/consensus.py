@@ -1,7 +1,5 @@
 """Settings of Raft groups, of the write-ahead log and of the metadata log."""
 
-from __future__ import annotations
-
 from metadata.cluster.settings.definition import KAFKA_DEFAULTS, ConfigDef, boolean, int32, int64
 
 _MIB = 1024 * 1024

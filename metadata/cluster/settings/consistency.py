@@ -1,7 +1,5 @@
 """Rules that involve several settings of a broker, checked once each value is valid on its own."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

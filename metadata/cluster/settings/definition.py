@@ -1,7 +1,5 @@
 """Defines `ConfigDef`, which describes one setting, and the parsers that turn text into values."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import KW_ONLY, dataclass, replace

@@ -1,7 +1,5 @@
 """The settings of delay topics, whose records are delivered to another topic later."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from metadata.cluster.settings.definition import (

@@ -5,8 +5,6 @@ broker's dynamic configuration, the one for all brokers, the broker's file, and 
 defaults.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from enum import IntEnum

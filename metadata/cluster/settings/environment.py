@@ -1,7 +1,5 @@
 """Maps settings to environment variables, and recognizes variables that only look like settings."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """Errors of settings."""
 
-from __future__ import annotations
-
 from raftlog.errors import Misconfigured
 
 

@@ -5,8 +5,6 @@ Settings that would promise a missing feature belong in `unsupported`. `table` l
 first use.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from metadata.cluster.settings.definition import ConfigType

@@ -5,8 +5,6 @@ determines which coordinator is responsible for a group. So clients may read and
 change settings that delete no records; everything that would change their content is refused.
 """
 
-from __future__ import annotations
-
 CONSUMER_OFFSETS = "__consumer_offsets"
 """The topic of consumer groups and their committed offsets."""
 

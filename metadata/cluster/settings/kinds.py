@@ -13,8 +13,6 @@ topic settings from which they follow:
 | how a topic is restored or mirrored | `partitions.clients.copy.cluster.describing` |
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum, auto

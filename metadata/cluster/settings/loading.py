@@ -4,8 +4,6 @@ The caller reads the file and the environment; this module only parses. All prob
 together, each with the place where the setting was written.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Each rule guesses: a tunnel, a move or a cluster that will grow looks the same. So they only warn.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from itertools import combinations

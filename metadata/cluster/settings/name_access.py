@@ -1,7 +1,5 @@
 """The rule for who sees the names of topics and groups at a broker's admin port."""
 
-from __future__ import annotations
-
 import hmac
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The rules for the protection of a broker's peer port."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

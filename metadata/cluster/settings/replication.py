@@ -1,7 +1,5 @@
 """Settings of replicas that catch up: how fast, how many at once, and when they are in sync."""
 
-from __future__ import annotations
-
 import re
 
 from metadata.cluster.settings.definition import (

@@ -4,8 +4,6 @@ A value that is left out must never delete more, so several rules need to know w
 keeps more: those for the brokers' files, for AlterConfigs, and for a container's declarations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 

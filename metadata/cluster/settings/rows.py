@@ -1,7 +1,5 @@
 """Turns the compact rows that list Kafka's unused settings into full definitions."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

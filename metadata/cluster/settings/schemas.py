@@ -1,7 +1,5 @@
 """Settings with which brokers check that records name a registered schema (Confluent's names)."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from metadata.cluster.settings.definition import (

@@ -4,8 +4,6 @@ Those in `LISTENER_CONFIGS` can also be set for a single listener, with the pref
 `listener.name.NAME.`, the name in lower case.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from types import MappingProxyType

@@ -4,8 +4,6 @@
 loaded on first use: a broker starts without them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from difflib import get_close_matches

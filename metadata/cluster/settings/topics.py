@@ -1,7 +1,5 @@
 """Settings of topics, most of them with a broker's setting as default (Kafka's TopicConfig)."""
 
-from __future__ import annotations
-
 from metadata.cluster.settings.definition import (
     INT32,
     INT64,

@@ -1,7 +1,5 @@
 """Settings of transactions and of the topic that stores their state."""
 
-from __future__ import annotations
-
 from metadata.cluster.settings.definition import ConfigDef, ConfigType, Values, Whole, int32
 
 TRANSACTIONS: tuple[ConfigDef, ...] = (

@@ -5,8 +5,6 @@ accepted: another value would suggest that something is secured or limited. Thos
 any value, and have no effect. `table` loads this file on first use.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from metadata.cluster.settings.definition import ConfigType

@@ -13,8 +13,6 @@ The configured `admin.listener` serves the whole machine. Each worker N has its 
 a port that is N + 1 higher.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import combinations
 from typing import Any

@@ -5,8 +5,6 @@ that many changes of users, roles and tokens. Only the token's hash is replicate
 snapshots contain nothing to authenticate with.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from hashlib import sha256
 from typing import Final

@@ -1,8 +1,6 @@
 """The operations that change users and roles, and `Actor`: the sender of a write, against whose
 permissions it is checked."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from enum import IntEnum, auto

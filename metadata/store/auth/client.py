@@ -1,7 +1,5 @@
 """Authenticates a client of the store's own protocol, when a member requires it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

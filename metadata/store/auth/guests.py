@@ -4,8 +4,6 @@ A connection has the user of its certificate, or of its last authentication. Cli
 when a request is refused with LoginRequired, and then send that request again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 

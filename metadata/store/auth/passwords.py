@@ -1,8 +1,6 @@
 """Hashes and checks passwords with bcrypt, as etcd does, so that snapshots can move users between
 the two."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

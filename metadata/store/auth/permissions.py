@@ -3,8 +3,6 @@
 A failed check raises Refused, and all checks pass while authentication is disabled.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from enum import Enum, auto

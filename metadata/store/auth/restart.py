@@ -9,8 +9,6 @@ The log is searched for such changes when a client first requests a stale snapsh
 watches need no search, because they wait until the member has caught up (`metadata.store.reads`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

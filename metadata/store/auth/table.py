@@ -1,7 +1,5 @@
 """Users, roles and tokens, as part of the store's replicated state."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final, NamedTuple
 

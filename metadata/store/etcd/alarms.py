@@ -5,8 +5,6 @@ refuses all writes of keys and leases over etcd's API. A NOSPACE alarm refuses o
 need more space.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 

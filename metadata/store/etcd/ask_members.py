@@ -1,7 +1,5 @@
 """Sends one request to all reachable members of a store."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final

@@ -4,8 +4,6 @@ A service is a function that gets the call and a request. It answers at once or 
 loop's thread.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from typing import Any, Final, NamedTuple

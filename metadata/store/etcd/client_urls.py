@@ -4,8 +4,6 @@ Clients connect to the URLs that MemberList returns. Each member knows only its 
 the other members for theirs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Final
 

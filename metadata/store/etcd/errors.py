@@ -1,7 +1,5 @@
 """etcd's error codes and texts. They must match etcd's, because clients compare them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from metadata.store import errors

@@ -1,7 +1,5 @@
 """Encodes responses of any size piece by piece, as fast as the client reads them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 

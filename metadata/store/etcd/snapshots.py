@@ -11,8 +11,6 @@ followed by its SHA-256. etcd needs these three buckets:
 `metadata.store.etcd.users` handles the buckets of users and roles.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from hashlib import sha256
 from struct import Struct

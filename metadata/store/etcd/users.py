@@ -1,7 +1,5 @@
 """Converts users and roles to and from etcd's snapshot files, which omit tokens."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 

@@ -21,8 +21,6 @@
 - `blocks` explains mistakes with `with`, and `green_threads` refuses gevent and eventlet.
 """
 
-from __future__ import annotations
-
 from metadata.store.host.green_threads import refuse_green_threads
 
 refuse_green_threads()  # Importing trio would fail, without saying why.

@@ -1,7 +1,5 @@
 """The methods of `Store` for users and roles, and the threads that check passwords."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from functools import partial

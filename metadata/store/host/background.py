@@ -3,8 +3,6 @@
 Unlike a trio nursery, it does not wrap the body's exceptions in exception groups.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager

@@ -4,8 +4,6 @@ They give clear errors for two common mistakes: entering one twice, and using th
 event loop than the program's. Those that hold a lease also watch their `Statement`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from functools import wraps

@@ -1,8 +1,6 @@
 """A member's first start: it connects to the others, and creates or joins the store.
 `metadata.store.bootstrap` has the rules."""
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Sequence

@@ -3,8 +3,6 @@
 To be cheap, a call wakes its task only once, and creates no cancel scope.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from trio.lowlevel import Abort, Task, checkpoint, current_task, reschedule, wait_task_rescheduled

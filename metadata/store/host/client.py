@@ -6,8 +6,6 @@ last revision that they have seen. The client also leaves a member that is silen
 leader, or that cannot serve while another one can (`stalls`).
 """
 
-from __future__ import annotations
-
 import socket
 from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator, Sequence

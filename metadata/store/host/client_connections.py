@@ -4,8 +4,6 @@ Each side first sends a hello, which is a frame of MAGIC and a CBOR map. After t
 frames of `Rpc`.
 """
 
-from __future__ import annotations
-
 import socket
 import ssl
 from collections import Counter, defaultdict

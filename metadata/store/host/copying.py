@@ -6,8 +6,6 @@ requests, so the keys get new revisions and versions. `skip_revisions` first put
 that the saved store can have reached.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from contextlib import suppress

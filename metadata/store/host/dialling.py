@@ -4,8 +4,6 @@ A member that is frozen or cut off does not refuse connections, and waiting for 
 cost the client its leases. So attempts overlap, as in Happy Eyeballs (RFC 8305).
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Sequence
 from math import inf

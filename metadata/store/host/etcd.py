@@ -1,7 +1,5 @@
 """The port for etcd's clients. A connection's first bytes decide between gRPC and JSON."""
 
-from __future__ import annotations
-
 import socket
 import sys
 from collections.abc import Callable, Mapping

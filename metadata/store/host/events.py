@@ -1,7 +1,5 @@
 """The asynchronous iterator that `Store.watch` yields."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
 

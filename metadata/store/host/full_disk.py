@@ -4,8 +4,6 @@ The member tries to open whatever the free space is. Only its recovery finds out
 and how much it can free by deleting the member's own files. A quota may hide the limit too.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from typing import Final

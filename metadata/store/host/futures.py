@@ -6,8 +6,6 @@ stores the outcome and then reads the callbacks, and a waiter does the same in t
 So at least one of the two sees the other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from queue import Empty, SimpleQueue

@@ -1,8 +1,6 @@
 """Refuses to run in a process that gevent or eventlet has patched, where trio would crash or
 hang."""
 
-from __future__ import annotations
-
 import sys
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Lets the connections of a store's clients reach its member, which a client need not import."""
 
-from __future__ import annotations
-
 from metadata.rpc import Rpc
 from metadata.store.host.auth import hash_in_threads
 from metadata.store.host.client_connections import StoreConnections, StoreGuests

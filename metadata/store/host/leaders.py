@@ -1,7 +1,5 @@
 """Follows who leads an election, with a view of the candidates' keys."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager

@@ -5,8 +5,6 @@ arrival. So the block is cancelled before another process can acquire the lock, 
 clocks' speeds differ by less than DRIFT.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import AbstractContextManager, asynccontextmanager, suppress
 from math import inf

@@ -5,8 +5,6 @@ If the handler raises, the lock is never released (python/cpython issue 148874),
 thread would wait for it for ever. A reentrant lock knows its owner, so it can be released then.
 """
 
-from __future__ import annotations
-
 from _thread import RLock
 from collections.abc import Callable
 from typing import TypeVar, TypeVarTuple

@@ -7,8 +7,6 @@ the fencing token, which rises with every holder. The holder watches its own key
 delete it. A lock has a lease of its own, or a share of the program's (`shared_leases`).
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from math import inf

@@ -1,7 +1,5 @@
 """The implementation of `Store` that needs no connection to a member."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from functools import partial

@@ -9,8 +9,6 @@
 The part for asyncio is in `metadata.aio`, so that other programs need not import asyncio.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

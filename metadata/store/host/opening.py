@@ -1,7 +1,5 @@
 """Opens a store, and runs its member in this process during an `async with` block."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager

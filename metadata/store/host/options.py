@@ -1,7 +1,5 @@
 """The types of the options that `metadata.aio` and `metadata.blocking` pass to the API on trio."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import TypedDict
 

@@ -7,8 +7,6 @@ members whose certificates differ in one byte refuse each other.
 Whoever connects sees the public key, and can guess passwords offline at the cost of scrypt.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Final
 

@@ -4,8 +4,6 @@ They only await methods of the store that they are given. So they run in the cal
 thread in all three APIs, and the program's function never holds up the store's thread.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from random import SystemRandom
 from typing import Final, Protocol, Self

@@ -1,7 +1,5 @@
 """Tracks the addresses of a store's members, and notices when this one was moved or removed."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Final
 

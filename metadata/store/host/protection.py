@@ -6,8 +6,6 @@ passes each of these checks that the port has: a member's certificate, and the p
 `peer_secret`.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import ssl

@@ -4,8 +4,6 @@ A holder may release its lock early by deleting the lock's key, and its `with` b
 If another task or thread of the program deletes that key, the lock is lost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator
 from contextvars import ContextVar
 from typing import Any, Final

@@ -4,8 +4,6 @@
 by trying it in memory, since the directory may have other damage too.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path

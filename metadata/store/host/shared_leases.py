@@ -5,8 +5,6 @@ block revokes nothing, so the lock's key must be deleted for certain. A key that
 block the lock for as long as the lease lives.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Protocol

@@ -4,8 +4,6 @@ The signal handlers of servers such as uvicorn only set a flag, which they read 
 complete. A member that waits for a missing peer would keep that from ever happening.
 """
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Callable, Iterator

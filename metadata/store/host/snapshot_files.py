@@ -1,7 +1,5 @@
 """Writes and reads the snapshot files of a store."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncGenerator, AsyncIterable, Callable
 from contextlib import aclosing

@@ -1,7 +1,5 @@
 """Creates new stores from snapshot files."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import time

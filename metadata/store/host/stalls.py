@@ -9,8 +9,6 @@ A late answer alone is no reason to leave, because the whole store may be slow o
 majority. The client moves only to a member that has answered the same probe much sooner.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Sequence
 from math import inf

@@ -12,8 +12,6 @@ weak reference to it is alive for exactly as long as the body may still run.
 The reference has no callback, which a signal could interrupt too. Whoever renews a lease checks it.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from opcode import opname

@@ -1,8 +1,6 @@
 """`Store`, the key-value store's API on trio. One subclass is a member in this process, and another
 a client."""
 
-from __future__ import annotations
-
 import os
 from abc import abstractmethod
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence

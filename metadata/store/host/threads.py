@@ -1,7 +1,5 @@
 """Runs a store in a thread of its own, for programs that do not use trio."""
 
-from __future__ import annotations
-
 import atexit
 import os
 import sys

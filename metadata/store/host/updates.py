@@ -4,8 +4,6 @@ A waiter subscribes before it looks for news, so nothing can arrive unnoticed be
 its wait. It takes the news in its own thread, so a timeout or a cancellation loses none.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 import time

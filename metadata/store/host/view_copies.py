@@ -1,7 +1,5 @@
 """The dict that `View.copy` returns."""
 
-from __future__ import annotations
-
 from collections.abc import ItemsView, Iterator, KeysView
 from typing import Any, Self, TypeVar, overload
 

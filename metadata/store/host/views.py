@@ -5,8 +5,6 @@ reads the store's revision, which a majority confirms. Once its watch has reache
 view has all writes that were acknowledged before the read began.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import (
     AsyncIterator,

@@ -1,7 +1,5 @@
 """Counts and times the calls of etcd's API, for the `grpc_server_*` metrics."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Reads the current values of a store member's metrics."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The metrics of a store's member. Some gauges end in `_total`, as they do in etcd."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from raftlog.metrics.metric import Metric, MetricKind, Section

@@ -17,8 +17,6 @@ A new format belongs to a new level, unless the newest level was never in use.
 `metadata.store.upgrades` raises the level.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 LEVEL_MIN: Final = 1

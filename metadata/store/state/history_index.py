@@ -4,8 +4,6 @@ The history is in the order of writes. The first watch that needs a block of it 
 key, and all later ones only search it. The index is not part of the replicated state.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from itertools import chain
 from typing import Final

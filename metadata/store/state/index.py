@@ -5,8 +5,6 @@ when it grows, and lists would pause it whenever the garbage collector scans the
 change, so a reader that keeps them has a stable copy of a range.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from typing import Final

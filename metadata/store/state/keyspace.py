@@ -9,8 +9,6 @@ continued by `step`. Every other method finishes that work first, so nobody sees
 Callers that must not pause wait until `busy` is false.
 """
 
-from __future__ import annotations
-
 import gc
 from array import array
 from bisect import bisect_left, bisect_right

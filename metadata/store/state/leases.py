@@ -4,8 +4,6 @@ It has no deadlines, because the leader's clock decides when a lease expires
 (`metadata.store.lessor`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final
 

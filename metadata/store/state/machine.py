@@ -10,8 +10,6 @@ retries.
 An entry with a number in place of the list makes the store jump to that revision (`encode_skip`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, islice
 from struct import Struct

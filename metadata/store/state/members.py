@@ -1,7 +1,5 @@
 """The store's replicated list of members. Node ids are never reused."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from hashlib import sha256
 from typing import Any, Final, NamedTuple

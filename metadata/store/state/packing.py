@@ -4,8 +4,6 @@ The name is the key, escaped and terminated. So packed versions sort by key, and
 second copy of the key. Python's garbage collector does not track bytes, so it never scans them.
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ A watch whose next revision was compacted would normally fail. With this record,
 none of its keys can have been deleted or changed in the gap.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 PREFIXES_MAX: Final = 1024

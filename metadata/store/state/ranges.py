@@ -1,7 +1,5 @@
 """Counts, filters, sorts and limits a range of keys, in steps of a millisecond or two."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterable, Iterator
 from heapq import merge
 from typing import Any, Final, TypeVar

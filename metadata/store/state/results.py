@@ -4,8 +4,6 @@ little extra memory.
 They refer to packed versions, and later writes or compactions do not affect them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, islice
 from typing import Any

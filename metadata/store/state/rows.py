@@ -3,8 +3,6 @@
 The constants are the indexes of a row's fields. Conditions and sort orders name fields by them too.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 Row = tuple[bytes, bytes, int, int, int, int]

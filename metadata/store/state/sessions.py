@@ -9,8 +9,6 @@ From feature level 2 on, a session's id is a hash of a random number that the cl
 other clients cannot guess it. The sequential ids of level 1 then accept no new writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from hashlib import sha256
 from typing import Any, Final

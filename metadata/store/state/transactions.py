@@ -13,8 +13,6 @@ Rows come as a list. If they are too large to be kept for a client's retry, they
 `results.RangeRows`, which unpacks them on demand.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import chain
 from typing import Any, Final

@@ -4,8 +4,6 @@ damage, but does not prove that the content is valid.
 Members skip this validation for their own Raft snapshots and their leader's, which they trust.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from struct import error as StructError
 from typing import Final

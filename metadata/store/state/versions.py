@@ -4,8 +4,6 @@ The versions are stored in many short tuples, because one large dictionary or li
 event loop when it grows or when the garbage collector scans it.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence

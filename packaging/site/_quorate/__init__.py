@@ -7,8 +7,6 @@ the packages too, and imports this module at every start of Python: keep it smal
 PYTEST_DONT_REWRITE: it is imported before pytest.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

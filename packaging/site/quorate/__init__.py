@@ -12,8 +12,6 @@ kinds of `quorate.Failed`.
 PYTEST_DONT_REWRITE: it may be imported before pytest.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from quorate import _aliases

@@ -1,7 +1,5 @@
 """Leads the names below `quorate` to our packages, unless the user's modules hide those."""
 
-from __future__ import annotations
-
 import os
 import sys
 from importlib import import_module

@@ -30,8 +30,6 @@ Every handler follows these rules:
 Start reading at `registry`, then `data.produce`.
 """
 
-from __future__ import annotations
-
 from partitions.broker.api.framework.byte_budget import ByteBudget
 from partitions.broker.api.framework.context import (
     CancellablePending,

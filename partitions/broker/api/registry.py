@@ -8,8 +8,6 @@ between.
 Our own requests are listed in the same families. ApiVersions shows them only to our own client.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from types import MethodType

@@ -4,8 +4,6 @@ A session calls `begin` only while the logger is on, so the log costs nothing ot
 limit is applied before a request is examined, which also bounds the cost while it is on.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 

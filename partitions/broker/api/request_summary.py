@@ -6,8 +6,6 @@ therefore stay out of the log, also in APIs that are added later. So do error me
 quote them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ The host (trio, or a simulation) provides a disk, a reactor and a transport, and
 clients. Simulations run several brokers in one process.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Converts the broker's configuration into the settings objects that its components take."""
 
-from __future__ import annotations
-
 from metadata.cluster.decisions import TopicDefaults
 from metadata.cluster.decisions.default_replication import default_factor
 from metadata.cluster.image import MetadataImage

@@ -1,8 +1,6 @@
 """Builds a broker's part in the metadata quorum: a client of the controller, and the controller
 itself while this broker is elected."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import NamedTuple

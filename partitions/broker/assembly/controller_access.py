@@ -1,7 +1,5 @@
 """Lets request handlers call the controller, and hands out producer ids."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any

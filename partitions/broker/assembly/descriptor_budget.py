@@ -4,8 +4,6 @@ The broker's own needs come first. Connections of clients get two thirds of the 
 half of all. The partitions' files get what is left: any number of partitions can work with a few.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from metadata.cluster.settings import BrokerSettings

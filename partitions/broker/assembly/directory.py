@@ -1,8 +1,6 @@
 """Reads and checks the first things that a starting broker needs from its data directory: the
 peers' addresses, and the write-ahead log."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import closing
 from functools import partial

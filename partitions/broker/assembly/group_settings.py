@@ -1,7 +1,5 @@
 """Builds the group coordinators' settings, including those that a single group overrides."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any, Generic, NamedTuple, TypeVar

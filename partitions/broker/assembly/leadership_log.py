@@ -5,8 +5,6 @@ within GATHER_US are one line, and a missing controller is reported after MISSED
 leader of a new partition is not a change.
 """
 
-from __future__ import annotations
-
 import structlog
 
 from metadata.cluster.image import ImageDelta, MetadataImage

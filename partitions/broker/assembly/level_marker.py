@@ -10,8 +10,6 @@ snapshots.
 A marker is never lowered, even if the entry that was to raise the level is never committed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -6,8 +6,6 @@ that a topic's retention was raised, or that it is no longer compacted, so it fi
 the controller. Without a controller nothing is deleted, unless the disk is nearly full.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import astuple
 from functools import partial

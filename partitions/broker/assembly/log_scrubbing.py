@@ -7,8 +7,6 @@ scrub's position is saved now and then (from feature level 6 on), so that it res
 restart.
 """
 
-from __future__ import annotations
-
 from contextlib import closing, suppress
 from functools import partial
 from struct import Struct

@@ -1,8 +1,6 @@
 """Opens the metadata log when the broker starts. While the write-ahead log is replayed, it tracks
 which settings each topic had at each entry."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from metadata.cluster.logged_settings import LoggedSettings

@@ -1,8 +1,6 @@
 """Gives the broker access to the object store at the cluster's current URL, and verifies that it is
 the right one."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -4,8 +4,6 @@ Each broker writes a token, reads and lists another broker's, and deletes its ow
 writes the cluster's marker object.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Collects what the metrics and health checks of `partitions.broker.ops` read from a broker."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from partitions.broker.assembly.broker import Broker

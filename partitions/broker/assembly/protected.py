@@ -10,8 +10,6 @@ A coordinator that catches an exception at one of its entries is dropped instead
 has only passed through `OF_ONE_COORDINATOR`. A new module is fatal until it is listed there.
 """
 
-from __future__ import annotations
-
 from partitions.protocol.errors import KafkaError
 from raftlog.boundary import Boundary
 

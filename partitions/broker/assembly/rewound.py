@@ -10,8 +10,6 @@ the only voter. The file `<directory>.rejoins` holds a term, and only an entry o
 this restriction.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 
 from metadata.cluster.quorum.groups import STATE_DIRECTORIES

@@ -1,7 +1,5 @@
 """Makes each listener's `SaslRules` from the broker's settings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final
 

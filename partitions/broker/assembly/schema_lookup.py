@@ -9,8 +9,6 @@ Brokers ask it with this call:
     look_up_schemas  [topic, [[field, strategy, schema], ...]]  ->  [belongs, ...]
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final

@@ -2,8 +2,6 @@
 the broker, such as its replicas and settings. Each family of related APIs gets only what it
 uses."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable, Mapping, Sequence

@@ -1,8 +1,6 @@
 """Answers the HTTP route `/can-stop`. If the broker's own container asks, it also reserves the stop
 with the controller, so that two brokers do not stop at once."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final

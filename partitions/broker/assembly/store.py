@@ -7,8 +7,6 @@ log and votes. So only initial voters that never had a replica can elect a leade
 store, and there is only ever one set of initial voters.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 

@@ -13,8 +13,6 @@ The first members are those that the leader's log starts with. None are sent if 
 snapshot, which has them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

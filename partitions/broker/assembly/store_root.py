@@ -6,8 +6,6 @@ starts, it writes the hash to the store, for which a member needs no permissions
 removed first, so that no later start can undo a newer password.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import Any, Final
 

@@ -5,8 +5,6 @@ A catalog is written when its log is synced. An idle log is never synced, so a s
 closed segments have no row: after an upgrade, or when the catalog was lost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

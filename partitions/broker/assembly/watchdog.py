@@ -10,8 +10,6 @@ criterion, since a paused or starved process delays both in the same way. Nor is
 slow sync the engine continues to look for work.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from raftlog.seams import Reactor

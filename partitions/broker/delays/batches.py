@@ -15,8 +15,6 @@ A record's *body* is its key, value and headers as they are encoded in a batch. 
 body unchanged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from struct import Struct
 from typing import Final

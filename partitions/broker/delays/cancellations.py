@@ -10,8 +10,6 @@ For example, if tier 1 has 16 records and tier 2 has 100, the next cancellation 
 small. A page is reused when most of its records are past their due time.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right, insort
 from collections.abc import Callable, Mapping
 from itertools import islice

@@ -4,8 +4,6 @@ Only the latest control entry of each kind counts. An entry only concerns record
 may be deleted with its segment: by then all those records are below the log start offset.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import accumulate, groupby

@@ -19,8 +19,6 @@ after it is too late. If the target has certainly received nothing of a plan, th
 so that its records can be cancelled again.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from itertools import islice

@@ -7,8 +7,6 @@ the delivery without that record. That plan may be lost or withdrawn, so the row
 delivery has gone past the record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from heapq import nsmallest
 from typing import Final

@@ -10,8 +10,6 @@ The order of the steps makes a crash between any two of them harmless:
 3. When that change is committed, the leader advances the log start offset.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial

@@ -5,8 +5,6 @@ keep that batch's codec. Consumers of a share group acquire whole batches, so th
 units of work as without the delay topic.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import groupby
 from operator import attrgetter

@@ -15,8 +15,6 @@ For example, offsets 0 to 9 are delivered up to time 500. Then offset 10 arrives
 The steps form a staircase: horizons rise, and cursors fall. Usually there is one step.
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import Final, NamedTuple
 

@@ -4,8 +4,6 @@ Each replica keeps its index up to date, and stops retention from deleting recor
 The leader also delivers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial

@@ -4,8 +4,6 @@ Records are often due at a round time, in thousands of partitions at once. Raft 
 for all of them, and one pass of the engine would then write to all.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 

@@ -4,8 +4,6 @@ A control entry takes effect here as soon as it is proposed. That is safe becaus
 on it comes later in the log, and so cannot be committed without it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 

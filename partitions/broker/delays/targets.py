@@ -1,8 +1,6 @@
 """The interface through which a delay topic reaches its target topic, on whichever broker that
 is."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import NamedTuple, Protocol
 

@@ -6,8 +6,6 @@ add one to the headers of a record that it retries. If a record has both headers
 counts. The message of every ValueError is a whole sentence.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta

@@ -7,8 +7,6 @@ records, which are behind an open transaction, so both are accounted for here.
 Reads may raise WouldBlock and CorruptLog, and return None while the index is being loaded.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from typing import Final, NamedTuple
 

@@ -29,5 +29,3 @@ registry behind locks and writes them all at once; here values are read where th
 And a server that takes one GET without a body and then closes needs only the little of HTTP that
 `http` has, all of it bounded.
 """
-
-from __future__ import annotations

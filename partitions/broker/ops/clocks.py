@@ -6,8 +6,6 @@ A leader judges timestamps, retention and delays by its own clock. The controlle
 for theirs. Earlier releases do not know the call, and are left out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import partial
 from typing import Final

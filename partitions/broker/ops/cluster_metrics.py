@@ -1,7 +1,5 @@
 """The metrics of transactions, of the cluster's metadata, and of the broker's health."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Collects a broker's metrics for a Prometheus scrape."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from metadata.store.metrics.table import SECTIONS as STORE_SECTIONS

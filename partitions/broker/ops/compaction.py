@@ -1,7 +1,5 @@
 """The metrics and the health warning of log compaction."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container
 from typing import NamedTuple
 

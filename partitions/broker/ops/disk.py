@@ -1,7 +1,5 @@
 """The metrics of reads that wait for the disk, and of writes that are not synced yet."""
 
-from __future__ import annotations
-
 from partitions.broker.ops.section import MetricSection, by_label
 from partitions.broker.storage.readers.pool import ReadPool
 from raftlog.engine.pacing.write_back import WriteBack

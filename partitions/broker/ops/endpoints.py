@@ -1,7 +1,5 @@
 """Maps each path of the broker's admin HTTP port to its response."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ table. Names are quorate's own. Where the usual Kafka exporters have a name for 
 is exported as an alias with the same rows, so that existing dashboards work.
 """
 
-from __future__ import annotations
-
 from types import MappingProxyType
 
 from partitions.broker.ops.cluster_metrics import CLUSTER, FAULTS, TRANSACTIONS

@@ -1,7 +1,5 @@
 """The metrics of consumer groups and share groups, from what `groups` and `share_groups` gather."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 

@@ -6,8 +6,6 @@ A broker that reads no groups, or others, ignores the ACLs that deny a group som
 that has a source asks all others for theirs, so a cluster without groups sends nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """Gathers the figures of the consumer, share and streams groups that this broker coordinates."""
 
-from __future__ import annotations
-
 from bisect import insort
 from collections import Counter
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Decides for `/readyz` whether clients may use this broker, and gives the reasons if not."""
 
-from __future__ import annotations
-
 import json
 from typing import NamedTuple
 

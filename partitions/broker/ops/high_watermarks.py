@@ -6,8 +6,6 @@ release answers with an error, and then only a local replica can supply the offs
 has not committed, the log start offset is needed too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Set
 from functools import partial
 

@@ -5,8 +5,6 @@ HEAD_BYTES_MAX in all. Every response closes the connection. Any other request i
 status that explains why. Nothing that a client sends is echoed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from http import HTTPStatus

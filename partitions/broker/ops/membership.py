@@ -1,8 +1,6 @@
 """Defines the HTTP route `/cluster` of a broker's admin port, from which a new broker learns which
 cluster this broker belongs to."""
 
-from __future__ import annotations
-
 import msgspec
 
 from raftlog.disk.properties import Properties

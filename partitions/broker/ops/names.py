@@ -4,8 +4,6 @@ Such a client gets pseudonyms. Leaving out the rows instead would falsify sums, 
 alerts about lag.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from functools import cache, partial
 from hashlib import blake2b

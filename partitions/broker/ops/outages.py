@@ -3,8 +3,6 @@
 The findings come from the broker's state alone; no test record is written.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 

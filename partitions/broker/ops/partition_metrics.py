@@ -1,7 +1,5 @@
 """The metrics of this broker's replicas, and of their traffic."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The metrics of the Raft engine, its event loop and its write-ahead log."""
 
-from __future__ import annotations
-
 from collections.abc import Container
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The metrics of requests, connections, quotas, dead letters and delay topics."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from functools import partial

@@ -4,8 +4,6 @@ The counters are plain integers, which a metrics scrape reads directly. Updating
 request costs two additions, and its response four additions and a scan for error codes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from partitions.protocol.wire import ApiKey, error_finder

@@ -1,7 +1,5 @@
 """Defines a metric together with the function that reads its value."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Generic, TypeVar

@@ -4,8 +4,6 @@ The lag comes from the broker that stores a group's state, and the records in fl
 partition's leader.
 """
 
-from __future__ import annotations
-
 from bisect import insort
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 summarize_share_groups  []  ->  [[live group, ...], [[group, topic id, first size], ...]]
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Answers the admin port's `/can-stop`: whether the cluster can do without this broker now."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Container

@@ -1,7 +1,5 @@
 """The metrics of segment indexes, and of the scrub: the background check of stored data."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from partitions.broker.ops.section import MetricSection

@@ -1,7 +1,5 @@
 """The metrics of tiered storage."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 

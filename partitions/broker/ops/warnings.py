@@ -1,8 +1,6 @@
 """Builds the health warnings of a running broker, which `quorate cluster status` and the metrics
 report."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from functools import partial

@@ -31,8 +31,6 @@ The modules, in the order in which to read them:
 - `metadata_log` reads the cluster's metadata from a directory.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from raftlog.lazy_exports import from_modules

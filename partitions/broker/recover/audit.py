@@ -4,8 +4,6 @@ The file has one JSON object per line, which is appended and synced before and a
 report of each forced recovery is saved beside it, for the other survivors to follow.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from datetime import UTC, datetime

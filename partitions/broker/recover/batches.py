@@ -4,8 +4,6 @@ A batch's CRC does not cover its offset, length, leader epoch and magic byte. Wh
 wrong and its surroundings tell the right value, the batch is repaired, since its records are whole.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Iterator
 from struct import Struct

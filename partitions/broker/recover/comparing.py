@@ -1,7 +1,5 @@
 """Compares the surviving replicas of a Raft group, and finds the most up-to-date one."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

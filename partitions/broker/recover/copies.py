@@ -1,7 +1,5 @@
 """Inspects a stopped broker's data directory: one `LocalReplica` per Raft group."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from random import Random
 from typing import NamedTuple

@@ -4,8 +4,6 @@ Nothing here changes a file. The result is in terms of offsets, because Raft's i
 determined after lost batches, and a log that becomes the only replica does not need them.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right
 from collections.abc import Iterator

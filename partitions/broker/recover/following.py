@@ -1,7 +1,5 @@
 """Prepares another surviving broker to join the one on which a recovery was forced."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import NamedTuple
 

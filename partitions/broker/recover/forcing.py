@@ -1,8 +1,6 @@
 """Recovers Raft groups that have lost their majority, by making a stopped broker's replica the only
 voter of each group that an operator names."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from random import Random
 from typing import NamedTuple

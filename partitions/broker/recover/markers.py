@@ -10,8 +10,6 @@ The new abort marker takes an offset of the gap. If none is left, it takes the p
 transaction's last batch.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from partitions.broker.recover.batches import IntactBatch

@@ -1,7 +1,5 @@
 """Reads the cluster's metadata from the data directory of a stopped broker."""
 
-from __future__ import annotations
-
 from random import Random
 
 from metadata.cluster.codec import decode_entry

@@ -1,7 +1,5 @@
 """Takes the batches that a damaged partition lacks from object storage."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 

@@ -1,8 +1,6 @@
 """Encodes and decodes the JSON report on a data directory, which operators carry between brokers
 during a forced recovery."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from metadata.input.files import InvalidFile, parse_json

@@ -14,8 +14,6 @@ replica that starts later, and has more, loses that as any follower would; if it
 committed, it is replaced (`raftlog.core.divergence`).
 """
 
-from __future__ import annotations
-
 from hashlib import sha256
 from random import Random
 from typing import NamedTuple

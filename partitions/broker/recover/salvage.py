@@ -9,8 +9,6 @@ The damaged directory is renamed, never changed and never removed. Its new name 
 term, so a repeated run finds it and begins again.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from contextlib import closing

@@ -9,8 +9,6 @@ other survivors receive it like any snapshot that they lack, and need not delete
 Outside a broker, the result is a new store with an id of its own, which refuses all former members.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from random import Random

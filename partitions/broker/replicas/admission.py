@@ -2,8 +2,6 @@
 a client may delete its records. That depends on the topic's kind, such as internal, and on its
 state, such as being restored. The rules are in `metadata.cluster.settings.kinds`."""
 
-from __future__ import annotations
-
 from metadata.cluster.settings.kinds import PartitionWriter, TopicKind, TopicRules, TopicState
 from partitions.protocol.errors import ErrorCode, KafkaError
 

@@ -4,8 +4,6 @@ A partition whose assignment contains this broker's (node, directory) gets a rep
 create or remove replicas.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from metadata.cluster.image import ImageDelta, MetadataImage, Partition, Topic

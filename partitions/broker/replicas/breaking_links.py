@@ -7,8 +7,6 @@ the first heartbeats of a connection list the groups, and are themselves too lar
 Only reconnections to the same process count, so a broker that restarts is no sign of a bad link.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import Final

@@ -7,8 +7,6 @@ If the call names brokers, only those count as heard, and only once a large ping
 Earlier releases do not know the call, so a link between two of them counts as working.
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence

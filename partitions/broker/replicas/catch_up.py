@@ -7,8 +7,6 @@ freed when its replica has become a voter, was removed, or has not heard from it
 `SILENCE_US`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

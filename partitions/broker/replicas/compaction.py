@@ -5,8 +5,6 @@ Every replica compacts its own files. The partition with the highest dirty ratio
 other effect, unless it found corrupt files: then the replica goes offline.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple, Protocol

@@ -5,8 +5,6 @@ new replica, the broker keeps running, since nothing was acknowledged yet. The r
 (`PostponedReplica`), and its Raft group runs without it.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable
 from functools import partial

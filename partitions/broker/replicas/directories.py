@@ -1,8 +1,6 @@
 """Syncs the files in partition directories, and finds directories that belong to no replica because
 a crash interrupted their creation or removal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import structlog

@@ -1,7 +1,5 @@
 """Reports disk and replicas to the controller (`metadata.cluster.quorum.disk_reports`)."""
 
-from __future__ import annotations
-
 from metadata.cluster.quorum.client import ControllerClient
 from metadata.cluster.quorum.disk_reports import DISK_REPORT, LISTED_MAX, QUESTION
 from metadata.cluster.reconciling.situation import DiskState

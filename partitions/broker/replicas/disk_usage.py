@@ -5,8 +5,6 @@ use space: their size is known if it was running before, else it is read from th
 Unreadable files count as 0.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from partitions.broker.replicas.creation import PARTITIONS_DIRECTORY

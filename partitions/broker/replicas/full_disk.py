@@ -21,8 +21,6 @@ count as written. Nothing counts on the write-ahead log's preallocated files: ze
 on a copy-on-write file system.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial

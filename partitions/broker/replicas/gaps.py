@@ -1,7 +1,5 @@
 """Reads past a log's gaps, the runs of batches without records, to the next batch that has some."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from partitions.broker.storage import PartitionLog

@@ -6,8 +6,6 @@ New replicas are refused already at twice the reserved number, so that creating 
 partitions does not stop the writes to other topics.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable
 from typing import Final

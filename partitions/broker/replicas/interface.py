@@ -5,8 +5,6 @@ callback, which never runs inside the call itself. Immediate errors are raised a
 ones are the outcome's `error`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from typing import NamedTuple, Protocol

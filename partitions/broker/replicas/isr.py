@@ -13,8 +13,6 @@ is enough because a leader hibernates only when its connected followers have eve
 groups are visited once when a broker disconnects, and once when it returns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final, NamedTuple

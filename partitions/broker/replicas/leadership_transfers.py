@@ -7,8 +7,6 @@ table; a transfer that fails is aborted after an election timeout, and the leade
 Replicas that are disconnected, offline or far behind do not get leaderships.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 

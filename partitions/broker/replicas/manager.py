@@ -17,8 +17,6 @@ durable there, and its files are deleted only when its removal is. So a crash in
 most an orphaned directory, which the next start removes.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial

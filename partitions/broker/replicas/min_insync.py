@@ -8,8 +8,6 @@ NOT_ENOUGH_REPLICAS_AFTER_APPEND when too few replicas are connected, or too few
 The ISR is too small by then, so a producer's retries add no further copies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial

@@ -6,8 +6,6 @@ the outer marker without the inner one means that the disk is missing. Both file
 earlier releases ignore them.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from partitions.broker.replicas.creation import PARTITIONS_DIRECTORY

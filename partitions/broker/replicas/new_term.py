@@ -4,8 +4,6 @@ Such a broker pauses before it loads the coordinator again, and would serve nobo
 it tells the other brokers, for as long as the pause lasts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from typing import Final

@@ -5,8 +5,6 @@ An offline replica's Raft group was stopped because its log is corrupt or out of
 the next leader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import NamedTuple

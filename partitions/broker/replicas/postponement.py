@@ -1,7 +1,5 @@
 """Decides whether the disk can take a new replica."""
 
-from __future__ import annotations
-
 import structlog
 
 from partitions.broker.replicas.creation import Creation

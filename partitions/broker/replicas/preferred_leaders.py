@@ -14,8 +14,6 @@ Nor do new partitions wait. With many at once, a replica may be ready and win th
 before the preferred one; it hands over as soon as that one has caught up.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 import structlog

@@ -17,8 +17,6 @@ The leader asks for that confirmation with this call:
     has_joined  [[group, assignment epoch], ...]  ->  [whether it may be added, ...]
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Any, NamedTuple

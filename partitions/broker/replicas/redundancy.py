@@ -6,8 +6,6 @@ groups that this broker leads, and `Redundancy.risks` asks all brokers. Both jud
 hears: those that stay must be able to elect a leader among themselves.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Set
 from enum import Enum
 from functools import cache, partial

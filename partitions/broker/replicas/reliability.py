@@ -6,8 +6,6 @@ replica balancing all ask `find_flaw`. They only differ in the lag that they all
 depends on the answer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import Enum
 from typing import Final

@@ -1,8 +1,6 @@
 """Opens the logs of offline partition replicas when a broker starts, so that
 `raftlog.engine.returning` can decide whether they are intact and may return to service."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Mapping

@@ -5,8 +5,6 @@ clients only after its own no-op is committed, so a batch's leader epoch equals 
 and the high watermark never goes back after a change of leader.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, suppress

@@ -1,7 +1,5 @@
 """Applies retention to a broker's replicas. `partitions.broker.storage.retention` has the rules."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Protocol

@@ -1,7 +1,5 @@
 """The settings of replicas: the broker's, and those that result for a topic and its logs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import lru_cache

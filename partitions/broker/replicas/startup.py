@@ -1,7 +1,5 @@
 """Opens a broker's replicas at its start, and replays the write-ahead log into them."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable, Iterable
 from functools import cache, partial

@@ -4,8 +4,6 @@ With tens of thousands of replicas, one pass of the event loop over all of them 
 than an election time-out, and the other brokers would replace every leader of this one.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable
 

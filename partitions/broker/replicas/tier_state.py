@@ -1,7 +1,5 @@
 """Defines what a broker reports to operators about tiered storage."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 

@@ -6,8 +6,6 @@ timestamps are checked (`partitions.broker.storage.time_check`). That happens in
 file at a time, and each partition's oldest first, because retention waits for the result.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """Counts the data that is produced to and consumed from one partition on this broker."""
 
-from __future__ import annotations
-
 
 class ReplicaTraffic:
     """The traffic counters of one replica. They cost a few additions for each batch and each read,

@@ -5,8 +5,6 @@ of transfers would have quadratic cost. So the groups that a scan finds are queu
 scan waits until that queue is empty.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 

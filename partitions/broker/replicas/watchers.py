@@ -1,7 +1,5 @@
 """Callbacks that wait for the next change, for example of a partition or of the leaders."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 

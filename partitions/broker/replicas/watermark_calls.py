@@ -1,7 +1,5 @@
 """Asks other brokers for the high watermarks of partitions, named by their Raft groups."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Final

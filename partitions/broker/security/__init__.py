@@ -15,8 +15,6 @@ describe, and other requests are refused with the resource's own error code.
 Start reading at `authorizer.Authorizer`.
 """
 
-from __future__ import annotations
-
 from partitions.broker.security.acls import AclAuthorizer
 from partitions.broker.security.audit import AuditLog
 from partitions.broker.security.authorizer import (

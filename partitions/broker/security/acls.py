@@ -17,8 +17,6 @@ address, a range of addresses, or `*`. A request is decided as follows:
 they have changed, and caches decisions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 

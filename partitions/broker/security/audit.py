@@ -11,8 +11,6 @@ writes here. Authentication uses `services.audit.authentication_failed(peer, lis
 user, reason)`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from functools import partial

@@ -3,8 +3,6 @@
 Operations and resource types are those of Kafka's ACLs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import NamedTuple, Protocol
 

@@ -5,8 +5,6 @@ Kafka's ACLs name such clients by the subject as Java writes it
 (`raftlog.engine.network.certificates`): `User:CN=alice,OU=Team A,C=CH`.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

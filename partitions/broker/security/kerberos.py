@@ -1,8 +1,6 @@
 """Accepts Kerberos authentications with the system's GSSAPI library. Its calls read files, so they
 may block."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 

@@ -1,8 +1,6 @@
 """Searches an LDAP server for users, and checks their passwords by binding. All calls to the server
 block."""
 
-from __future__ import annotations
-
 import re
 import ssl
 from collections.abc import Iterator, Mapping, Sequence

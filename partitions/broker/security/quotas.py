@@ -8,8 +8,6 @@ is a token bucket (`Allowance`), which by default saves only one second's worth 
 Nothing here reads a clock: times come in as arguments.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple, TypeVar
 

@@ -12,8 +12,6 @@ connection.
 Start reading at `session`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from raftlog.lazy_exports import from_modules

@@ -1,7 +1,5 @@
 """Defines the limits of one client connection, and the messages for when they are exceeded."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from partitions.protocol.wire import ApiKey

@@ -39,8 +39,6 @@ rest of the request would fit, so the request that got the last step can finish,
 least what it took (the banker's algorithm).
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from collections import OrderedDict
 from typing import NamedTuple, Protocol

@@ -1,7 +1,5 @@
 """Reserves a request's place in its connection's order of responses, and encodes the response."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from typing import Any

@@ -36,8 +36,6 @@ has reserved for it. Rules:
   is output, and `consume` may be able to handle frames left in the buffer.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import deque
 from collections.abc import Callable

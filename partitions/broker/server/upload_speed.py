@@ -6,8 +6,6 @@ not make a fast client a slow one. Time in which the broker does not read is not
 lacks memory or is busy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -42,8 +42,6 @@ The modules:
     shared      files, file_system, errors
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from raftlog.lazy_exports import from_modules

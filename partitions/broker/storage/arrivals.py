@@ -10,8 +10,6 @@ A segment has the time of the last entry before its end. `log.snapshot` has the 
 compacted files, and the one with which the first segment begins.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 

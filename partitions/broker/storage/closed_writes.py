@@ -8,8 +8,6 @@ bytes are read back after the sync, and compared with a checksum of what was wri
 is a failed sync either way.
 """
 
-from __future__ import annotations
-
 import errno
 from collections import deque
 from collections.abc import Callable, Sequence

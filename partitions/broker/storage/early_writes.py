@@ -4,8 +4,6 @@ Otherwise a checkpoint sends all of them to the disk at once, and the write-ahea
 behind them. This is only a hint: it makes nothing durable, and the sync reports its failures.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from itertools import islice

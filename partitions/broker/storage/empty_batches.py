@@ -13,8 +13,6 @@ All clients accept offsets that are simply missing between batches. So an empty 
 at the end of a read, where it tells how far the log has been read.
 """
 
-from __future__ import annotations
-
 from struct import Struct
 
 from partitions.protocol.records import HEADER_BYTES, build_batch, parse_header, stamp

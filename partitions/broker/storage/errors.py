@@ -1,7 +1,5 @@
 """Errors of a partition's log caused by the client. Disk errors are raftlog's CorruptLog."""
 
-from __future__ import annotations
-
 from partitions.protocol.errors import ErrorCode, KafkaError
 
 ADVICE = "It has changed since it was written: this replica must not vote"

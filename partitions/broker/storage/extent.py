@@ -1,8 +1,6 @@
 """Finds the valid end of a segment when its log is opened, from its batches and its sidecar (the
 `.raft` file with its Raft metadata and index)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -7,8 +7,6 @@ OSErrors and end the process: they affect more than one partition, and after the
 is durable.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable, Sequence
 from functools import partial

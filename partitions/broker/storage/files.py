@@ -7,8 +7,6 @@ write-back. If too many are, further ones are closed all the same, and checked w
 which the storage thread uses too. Reads inside `nowait` never wait for the disk (`readers`).
 """
 
-from __future__ import annotations
-
 import sys
 from collections import OrderedDict, deque
 from contextlib import AbstractContextManager, suppress

@@ -6,8 +6,6 @@ more. The part of the log between two such jumps is called a *history*. An offse
 elsewhere is only meaningful together with a leader epoch, which identifies its history.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

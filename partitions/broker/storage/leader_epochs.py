@@ -5,8 +5,6 @@ Kafka's epoch cache (KIP-101) has one start offset per epoch; of epochs with the
 only the last is kept, because the earlier ones have no records.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from typing import NamedTuple

@@ -4,8 +4,6 @@ Columns are arrays of machine integers, so that a point costs 20 bytes and a mil
 load in milliseconds. Values are relative to the segment's base offset and first index.
 """
 
-from __future__ import annotations
-
 import sys
 from array import array
 from bisect import bisect_left, bisect_right

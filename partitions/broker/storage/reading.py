@@ -1,7 +1,5 @@
 """Serves consumers' reads from batch files: batches by offset, and offsets by timestamp."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from operator import itemgetter

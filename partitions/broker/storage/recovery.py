@@ -30,8 +30,6 @@ out only what the checkpoint proves, which needs a log that still has its files 
   was reopened are removed for good before its sidecar changes (`_load_files`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Mapping, Sequence
 from dataclasses import dataclass, field
 

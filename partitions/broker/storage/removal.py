@@ -8,8 +8,6 @@ removal begins after all jobs that were made before it, and their files are clos
 Nothing of this is durable. What a crash leaves is no part of a log, and the next start removes it.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial

@@ -5,8 +5,6 @@ Nothing is deleted here. The log start moves when the Raft group has committed a
 offset.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 
 from partitions.broker.storage.arrivals import plausible_arrival

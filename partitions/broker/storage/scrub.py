@@ -5,8 +5,6 @@ each index, and `log.snapshot`. The `.producers` files are left out: they can be
 others, and a damaged one is ignored.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 
 from partitions.broker.storage.compaction.files import CompactedFile

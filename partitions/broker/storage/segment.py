@@ -6,8 +6,6 @@ of the newest entries are kept in memory (the tail), for followers that are up t
 commit index.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from array import array
 from bisect import bisect_right

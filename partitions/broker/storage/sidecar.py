@@ -18,8 +18,6 @@ change, and a wrong byte among them is corruption, not a torn write. Only damage
 again (`tables.repair`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from struct import Struct
 from struct import error as StructError

@@ -1,7 +1,5 @@
 """Receives a leader's snapshot for a log that is too far behind."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -14,8 +14,6 @@ list, which has their lengths. Version 5 is version 4 with the arrival times of 
 may be empty. It needs feature level 12.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import accumulate, pairwise

@@ -17,8 +17,6 @@ A job takes these steps in this order, so that a crash may come between any two:
 6. Allow the files that the manifest no longer needs to be deleted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from struct import Struct

@@ -7,8 +7,6 @@ deleted by age until this check has read it. From level 5 on, the result is save
 sidecar, and later starts skip the check.
 """
 
-from __future__ import annotations
-
 from partitions.broker.storage.compaction.files import CompactedFile
 from partitions.broker.storage.segment import BatchFile, Segment
 from partitions.protocol.records import crc_matches, parse_header

@@ -6,8 +6,6 @@ direct write locks the file while the device works, so all later appends queue b
 queue is empty. In a crash, queued bytes are lost like any others that were not synced.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from threading import Lock
 

@@ -1,8 +1,6 @@
 """Checks that the objects of uploaded segments have the sizes, or the checksums, that were recorded
 at their upload."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from partitions.broker.storage.remote.index import CHUNK_BYTES, RemoteIndex

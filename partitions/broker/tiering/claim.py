@@ -15,8 +15,6 @@ deletion. If there is one although it still leads, then another cluster writes t
 back with a manifest that is marked as *contested*, which stops the other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final, NamedTuple

@@ -11,8 +11,6 @@ Objects that no broker has written stay. So does the whole folder if a leader ha
 there (`claim`), and nothing is removed while a restore copies from it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

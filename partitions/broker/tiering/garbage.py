@@ -15,8 +15,6 @@ All this assumes that only this log's leaders have written the folder. `claim` d
 of a diverged copy of the log.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from partitions.broker.storage.remote.manifest import Head, parse_head

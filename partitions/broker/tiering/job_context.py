@@ -1,7 +1,5 @@
 """What the jobs of tiered storage need from their broker."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

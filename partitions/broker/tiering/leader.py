@@ -16,8 +16,6 @@ records always have a copy that the log can find:
 6. Its objects are deleted (`_sweep`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, Final, NamedTuple

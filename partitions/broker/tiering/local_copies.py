@@ -1,8 +1,6 @@
 """Applies local retention to tiered partitions. A segment is deleted from the brokers' disks only
 after a check that the object store has its objects, with the right sizes."""
 
-from __future__ import annotations
-
 from itertools import islice, takewhile
 from typing import Final
 

@@ -5,8 +5,6 @@ The check may take longer than the operator's request may wait. It then goes on 
 and the operator's next request picks up its progress.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 

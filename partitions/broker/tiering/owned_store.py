@@ -1,8 +1,6 @@
 """Wraps the object store, so that writes and deletions fail unless this cluster owns its folder
 there. That keeps a cluster that runs on copied disks from changing the original's objects."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from partitions.broker.tiering.ownership import Ownership

@@ -5,8 +5,6 @@ Each token is an object of its own, and the one with the highest name counts. So
 conditional, and one that arrives late does no harm.
 """
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from functools import partial

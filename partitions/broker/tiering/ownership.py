@@ -22,8 +22,6 @@ At feature levels without owner tokens, only the wait before deletions applies, 
 is another cluster's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final, NamedTuple

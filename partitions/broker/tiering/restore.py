@@ -7,8 +7,6 @@ however late, writes the same bytes. The source is only read. A copy is added to
 all its bytes were read back and checked.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable
 from functools import partial

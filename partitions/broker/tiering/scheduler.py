@@ -7,8 +7,6 @@ out while no job of their kind succeeds. So a store that is down or throttles ge
 requests at a time, however many partitions wait, and jobs that are stuck hold up no others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -8,8 +8,6 @@ checksums. Each new leader begins it at a random segment, so that all are read e
 leaders change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """Checks a broker's tiered replicas and deleted topics periodically, and starts their jobs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from functools import partial
 from itertools import islice

@@ -5,8 +5,6 @@ A listing has one page of the older objects, which take turns, and then all rece
 folder's end. The first turn is at a random segment, so that all get theirs although leaders change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Final, Generic, TypeVar

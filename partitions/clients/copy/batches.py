@@ -1,7 +1,5 @@
 """Extracts the committed batches of an offset range from a fetch response or a backup's segment."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -5,8 +5,6 @@ Each topic, partition, group, setting, ACL, quota and user of the source gets a 
 matched by name, because copies have ids of their own.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from enum import StrEnum

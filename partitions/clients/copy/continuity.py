@@ -8,8 +8,6 @@ Records that retention has removed from either side are not compared, because no
 back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Final, NamedTuple
 

@@ -2,8 +2,6 @@
 cycles, each of which copies everything that the source has at its start, unless it has to
 keep up with other topics meanwhile."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field

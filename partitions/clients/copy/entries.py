@@ -4,8 +4,6 @@ compares and copies them.
 Mirrors store the entries' keys and values in their journals, so the format must not change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from hashlib import sha256
 from typing import Final, Generic, NamedTuple, TypeVar

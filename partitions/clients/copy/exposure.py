@@ -7,8 +7,6 @@ What an operator has granted in the target is that operator's choice. So only th
 - The target still has an ALLOW or a password that a mirror wrote, and the source has revoked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Defines what a restore can report, and turns that into text. Mirrors share some of the kinds."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from enum import Enum, unique
 from typing import Final, NamedTuple

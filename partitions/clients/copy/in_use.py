@@ -6,8 +6,6 @@ ACLs and default settings apply to the whole cluster, so changing them could sti
 of such a topic.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final

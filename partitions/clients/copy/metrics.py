@@ -1,7 +1,5 @@
 """Defines the Prometheus metrics of a mirror or a continuous backup."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

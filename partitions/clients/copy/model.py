@@ -1,8 +1,6 @@
 """Defines the data types, errors and interfaces that a copy's source and target share. The structs
 are also stored in backups, as JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping
 from enum import StrEnum
 from fnmatch import fnmatchcase

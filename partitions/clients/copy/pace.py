@@ -1,7 +1,5 @@
 """Limits the bytes per second that a backup, restore or mirror transfers."""
 
-from __future__ import annotations
-
 from partitions.clients.kafka import Network
 
 

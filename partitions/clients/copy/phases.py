@@ -1,8 +1,6 @@
 """Lets long work say what it is doing, for a command that shows that from time to time, and runs
 the items of one step concurrently."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection
 from typing import TypeVar
 

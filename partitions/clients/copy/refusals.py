@@ -3,8 +3,6 @@
 The names are the subjects of the findings, and keys of a mirror's journal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -5,8 +5,6 @@ retention, and only the first segment decides whether anything is deleted. Nothi
 in a topic that counts from the records' arrival.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -30,8 +30,6 @@ Modules:
   `visibility` whether ACLs hide something from a list, and `authorized` what they allow.
 """
 
-from __future__ import annotations
-
 from partitions.clients.kafka.client import ALL_ERRORS, Client
 from partitions.clients.kafka.errors import ClientError, FailureStage, results
 from partitions.clients.kafka.network import ClientConnection, Network

@@ -1,7 +1,5 @@
 """Builds the requests that list, add and remove ACLs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from metadata.cluster.acls import Acl, AclFilter

@@ -5,8 +5,6 @@ without a permission asks here first, instead of trying. A broker that does not 
 allow the operation. Only a user who may describe a resource is told.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """Sends many entries, such as topics to create, in few requests, with a result for each entry."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace

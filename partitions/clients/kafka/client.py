@@ -3,8 +3,6 @@
 `request` is `send` inside `retrying`. `send` finds the broker, and `_exchange` talks to it.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Container, Coroutine, Iterable, Mapping, Sequence
 from contextlib import ExitStack, suppress

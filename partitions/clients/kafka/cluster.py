@@ -1,7 +1,5 @@
 """Describes the cluster's Raft quorums, such as that of the metadata."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from partitions.clients.kafka.client import Client

@@ -1,7 +1,5 @@
 """Requests the compaction of a topic, and reads its progress."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from partitions.clients.kafka.client import Client

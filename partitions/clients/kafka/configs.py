@@ -1,7 +1,5 @@
 """Describes and alters the settings of topics, brokers and groups."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping, Sequence
 from enum import IntEnum
 from typing import Final

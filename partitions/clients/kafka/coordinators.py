@@ -4,8 +4,6 @@ A broker answers only for the partitions of the coordinators' topic that it lead
 has no leader, no broker reports an error, and its groups look as if they were deleted.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from partitions.clients.kafka.client import Client

@@ -5,8 +5,6 @@ delivered.
 A *kept* record is one that the target topic has refused. It stays until it is retried or dropped.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final

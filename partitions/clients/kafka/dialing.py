@@ -4,8 +4,6 @@ A slow DNS server is not the broker's fault. So `resolve` can be given more time
 connection, and its result is cached even if it arrives after the timeout.
 """
 
-from __future__ import annotations
-
 import math
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Defines ClientError, the client's only exception, and helpers that find errors in responses."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum

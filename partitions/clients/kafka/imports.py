@@ -5,8 +5,6 @@ A topic that is created with the setting `import.source` is in import mode: it a
 meanwhile.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 

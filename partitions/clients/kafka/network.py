@@ -1,7 +1,5 @@
 """The interfaces through which the client gets connections, time and concurrency."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Coroutine, Sequence
 from typing import Any, Protocol, TypeVar
 

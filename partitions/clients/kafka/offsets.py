@@ -1,7 +1,5 @@
 """Lists the offsets of partitions, and fetches and commits the offsets of groups."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 

@@ -1,8 +1,6 @@
 """Requests, lists and cancels the long-running operations that the controller carries out by
 itself, such as decommissioning or replacing a broker."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from partitions.clients.kafka.client import Client, R

@@ -14,8 +14,6 @@ has read to `receive`. Rules:
 - When the connection ends, a request that was sent gets the cause, and any other gets `NotSent`.
 """
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from collections.abc import Callable

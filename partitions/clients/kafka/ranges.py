@@ -1,7 +1,5 @@
 """Defines the ranges of offsets and times that reads of records cover."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from partitions.protocol.records.unpacking import ALL_TIMES

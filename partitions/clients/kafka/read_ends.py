@@ -9,8 +9,6 @@ A coordinator acknowledges a commit before it writes the markers, so it is asked
 transactions that have none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -7,8 +7,6 @@ error always concerns the next record, and records that are gone are a result li
 requests side by side is held up by no slow broker, and by no long poll of an idle one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Coroutine, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """Produces and fetches the record batches of partitions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

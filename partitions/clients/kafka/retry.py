@@ -1,7 +1,5 @@
 """Decides which failed requests are retried, and for how long."""
 
-from __future__ import annotations
-
 from typing import Any, Final, NamedTuple
 
 from partitions.protocol import wire

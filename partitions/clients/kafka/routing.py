@@ -1,8 +1,6 @@
 """Defines the destinations of requests, and the client's cache of the brokers that they stand
 for."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum, IntEnum

@@ -4,8 +4,6 @@ authentication.
 `sockets` adds how threads wait, and `trio_sockets` how trio's tasks do.
 """
 
-from __future__ import annotations
-
 import math
 import socket
 import threading

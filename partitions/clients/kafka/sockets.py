@@ -3,8 +3,6 @@
 Its coroutines never suspend, so `run` needs no event loop.
 """
 
-from __future__ import annotations
-
 import select
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Inspects and controls tiered storage: the object store's contents, and partitions' states."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final, TypeVar
 

@@ -1,7 +1,5 @@
 """Creates, grows, trims and deletes topics, and reassigns their partitions."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping, Sequence
 
 from partitions.clients.kafka import batches

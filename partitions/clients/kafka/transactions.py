@@ -9,8 +9,6 @@ All brokers are asked for the ids that they coordinate, because FindCoordinator 
 topic `__transaction_state`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Implements `Network` for programs on trio. Connecting, TLS handshakes and SASL use threads."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Final, TypeVar

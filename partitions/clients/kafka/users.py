@@ -1,7 +1,5 @@
 """Copies SCRAM users between clusters by their derived keys, since passwords are not stored."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 

@@ -4,8 +4,6 @@ Brokers leave out of a list what the user may not describe, and do not say so. W
 from a list that something is absent must ask here first.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from metadata.cluster.acls import WILDCARD, AclFilter, AclResourceType, PatternType

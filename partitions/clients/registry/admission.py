@@ -4,8 +4,6 @@ The registry asks when it registers or checks a schema. `quorate apply` asks too
 registry can judge a schema whose references or compatibility level are still to be applied.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from itertools import islice

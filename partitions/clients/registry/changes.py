@@ -5,8 +5,6 @@ RegistryRefusal. The error codes are those of Confluent's registry, and so are t
 clients look at them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

@@ -8,8 +8,6 @@ which cannot be deleted meanwhile.
 A *spelling* is one of several texts of the same schema, which differ in layout or key order.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

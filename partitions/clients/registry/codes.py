@@ -1,7 +1,5 @@
 """Defines the schema registry's exception, and the error codes of Confluent's REST API."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 

@@ -5,8 +5,6 @@ the last stable offset from the partition's leader, and reads up to there. Calle
 during one catch-up share the next.
 """
 
-from __future__ import annotations
-
 from contextlib import AbstractAsyncContextManager, suppress
 from math import inf
 from typing import Any, Final

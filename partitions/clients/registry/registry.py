@@ -5,8 +5,6 @@ For any other change, call `await registry.writer.write(decide)` with a function
 `changes`. For a read, query the state that `await registry.reader.current()` returns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final, NamedTuple, Protocol, TypeVar

@@ -4,8 +4,6 @@ A topic from another registry may hold records that have no effect, such as a se
 used id. If compaction removed the records that override them, they would take effect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Reports what this registry would skip or restrict in a topic written by another registry."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import nullcontext
 from math import inf

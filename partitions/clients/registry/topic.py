@@ -1,7 +1,5 @@
 """Creates the registry's topic, or checks that an existing one keeps its records."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from metadata.input.text import hint

@@ -19,8 +19,6 @@ Only the log tells whether a change has taken effect. A change is acknowledged w
 has read it back as committed, so every other instance can read it too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from math import inf
 from typing import Any, Final, Generic, NamedTuple, TypeVar

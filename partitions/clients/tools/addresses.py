@@ -1,7 +1,5 @@
 """Parses the addresses that users type: `host:port`, or a host with a default port."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from typing import Final

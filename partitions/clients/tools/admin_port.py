@@ -4,8 +4,6 @@ Python's `http.client` limits only the time of each read and the size of the hea
 adds a deadline for the whole response, and a limit on the size of its body.
 """
 
-from __future__ import annotations
-
 import io
 import socket
 import time

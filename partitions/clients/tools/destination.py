@@ -7,8 +7,6 @@ default address is used only if none of them names one. The properties file's se
 profile's, and the option `-X` overrides both.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from contextlib import suppress

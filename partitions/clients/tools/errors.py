@@ -4,8 +4,6 @@ Operations do not know who has called them. A command turns the exception into a
 code (`cli.exits`), and the console into a page with an HTTP status.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import ClassVar, Final, Self
 

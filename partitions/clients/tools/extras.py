@@ -1,7 +1,5 @@
 """Finds the missing packages of an optional extra, such as `console`, without importing them."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from collections.abc import Mapping

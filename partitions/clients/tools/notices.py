@@ -5,8 +5,6 @@ The program chooses one callback with `send_to`, as it would configure logging. 
 each notice on stderr. Without a callback, notices are dropped.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterator

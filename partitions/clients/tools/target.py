@@ -1,8 +1,6 @@
 """Defines `Target`, which tells an admin operation which cluster to connect to, with which client
 settings and request timeout."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 

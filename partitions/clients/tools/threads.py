@@ -1,8 +1,6 @@
 """Runs blocking calls into native libraries, such as librdkafka, on background threads, so that the
 calling thread can still be interrupted with Ctrl-C."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from typing import TYPE_CHECKING, TypeVar

@@ -1,7 +1,5 @@
 """Formats numbers, sizes and times for the output of commands and the console's pages."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Final
 

@@ -25,8 +25,6 @@ they keep their buffer alive. Timestamps are milliseconds since 1970.
     unsent         encodes which dead letters a replay has still to send back
 """
 
-from __future__ import annotations
-
 from partitions.protocol.records.batch import build_batch, encode_batch, find_record, iter_records
 from partitions.protocol.records.columns import Columns, read_columns
 from partitions.protocol.records.compression import (

@@ -4,8 +4,6 @@ This serves internal topics, timestamp lookups and tests. Produce and Fetch do n
 they do not decode records into objects.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Iterator
 

@@ -6,8 +6,6 @@ It only decodes what is needed of every record. Most varints take one or two byt
 bit is the sign (zigzag).
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from partitions.protocol.records.compression import DECOMPRESSED_BYTES_MAX, decompress

@@ -5,8 +5,6 @@ actual output, not with the size that a length field claims. The libraries are i
 is first used, because a broker that only stores and forwards batches needs none.
 """
 
-from __future__ import annotations
-
 import mmap
 import struct
 import zlib

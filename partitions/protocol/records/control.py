@@ -5,8 +5,6 @@
     value  version int16 (0), coordinator epoch int32
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator, Sequence
 from enum import IntEnum

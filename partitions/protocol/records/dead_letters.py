@@ -1,8 +1,6 @@
 """Defines the header names and texts of dead-letter records that go beyond Kafka's. They are shared
 by the code that writes dead letters and the code that replays them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 ADDED_KEY: Final = "__dlq.errors.key.added"

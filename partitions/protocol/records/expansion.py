@@ -4,8 +4,6 @@ The data is not checked, and may lie. So an estimate only chooses a buffer or a 
 limit on the output is enforced while decompressing. Each walk over blocks ends above `max_bytes`.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from raftlog.types import Buffer

@@ -19,8 +19,6 @@ The layout (KIP-98) is big-endian:
     61    the records
 """
 
-from __future__ import annotations
-
 import struct
 from typing import NamedTuple
 

@@ -6,8 +6,6 @@ its producer id, which could collide with one of this cluster's, and with it its
 Its records are neither changed nor decompressed, unless the batch has to be cut.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from typing import Final

@@ -3,8 +3,6 @@
 Unlike `iter_records`, it skips offsets, timestamps and headers, and so takes a fifth of the time.
 """
 
-from __future__ import annotations
-
 from partitions.protocol.records.compression import DECOMPRESSED_BYTES_MAX, decompress
 from partitions.protocol.records.header import HEADER_BYTES, BatchHeader
 from partitions.protocol.records.record import invalid, read_varint

@@ -1,8 +1,6 @@
 """Encodes and decodes single records inside a batch, whose numbers are all zigzag varints
 (KIP-98)."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from partitions.protocol.errors import ErrorCode, KafkaError

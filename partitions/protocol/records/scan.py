@@ -5,8 +5,6 @@ It copies no whole keys or values. Most varints take one or two bytes, and their
 sign (zigzag). Compiled, an `i64` is a machine word that may overflow, so long varints are capped.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from partitions.protocol.errors import KafkaError

@@ -4,8 +4,6 @@ The decoder is one inlined loop, because in plain Python a function call costs a
 Most varints take one or two bytes, and their lowest bit is the sign (zigzag).
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple

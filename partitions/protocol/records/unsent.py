@@ -9,8 +9,6 @@ An entry has a limited length. What does not fit goes to a chain of pages: immut
 are named by a hash of their content. A dead letter was sent if any entry of the chain says so.
 """
 
-from __future__ import annotations
-
 import zlib
 from base64 import b85decode, b85encode
 from bisect import bisect_left, bisect_right

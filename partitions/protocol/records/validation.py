@@ -4,8 +4,6 @@ The cost is per batch, not per record. The base offset and the leader epoch are 
 are written in place. A log-append timestamp is inside it, so the CRC is recomputed.
 """
 
-from __future__ import annotations
-
 import struct
 
 from crc32c import crc32c

@@ -10,8 +10,6 @@ lost a race with another writer. A migration may renumber the offsets, but the w
 still rise (`Races`).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

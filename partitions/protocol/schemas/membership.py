@@ -3,8 +3,6 @@
 This runs in brokers, so it only scans a schema's text and never parses it as a schema.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -5,8 +5,6 @@ its own schema ids. Subjects of the default context have no prefix. The prefix a
 stands for the context's config and mode.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 DEFAULT: Final = "."

@@ -8,8 +8,6 @@ highest id, as the value of a NOOP record, which other registries skip. Its key 
 the opposite order, so their NOOP records do not replace it. Each context has its own marker.
 """
 
-from __future__ import annotations
-
 import hashlib
 from base64 import b64decode
 from collections.abc import Iterator

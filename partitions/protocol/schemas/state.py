@@ -4,8 +4,6 @@ Schemas are kept as text, and not parsed. `apply` never raises: an unusable reco
 skipped, and the id and version number that it may contain are never reused.
 """
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from contextlib import suppress

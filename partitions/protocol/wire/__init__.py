@@ -27,8 +27,6 @@ within an API are prefixed: `RequestPartitionData`, `ResponsePartitionData`.
 Start reading at `frames.decode_request`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from partitions.protocol.wire.apikeys import ApiKey as ApiKey

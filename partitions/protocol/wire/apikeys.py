@@ -1,7 +1,5 @@
 """Lists the API keys that have a schema: those of Kafka, and quorate's own."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Final
 

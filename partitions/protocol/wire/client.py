@@ -4,8 +4,6 @@ The owner of the socket sends the result of `ask` and passes received bytes to `
 requests may be in flight, because a broker responds in order.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import deque
 from io import BytesIO

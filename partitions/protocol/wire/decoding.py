@@ -20,8 +20,6 @@ The compiled code uses these names:
     left  the remaining budget of array elements
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 from types import SimpleNamespace

@@ -8,8 +8,6 @@ struct.error, TypeError, ValueError or AttributeError.
 In the compiled code, `out` is the bytearray being filled, and `chunks` has the buffers before it.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 from typing import Any

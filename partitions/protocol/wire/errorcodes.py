@@ -4,8 +4,6 @@ The search is compiled once per API from its schema, so it takes only one step p
 partition, never per record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import cache
 from typing import Any

@@ -1,7 +1,5 @@
 """Defines the errors in received frames. They are caused by the peer, never by this broker."""
 
-from __future__ import annotations
-
 
 class MalformedFrame(Exception):
     """A frame is not a valid message of the API and version that it claims. Close the

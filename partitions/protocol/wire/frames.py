@@ -4,8 +4,6 @@ Codecs are compiled the first time an API and version is used, which takes one t
 milliseconds, and are then cached. Unused versions cost nothing.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 from functools import cache

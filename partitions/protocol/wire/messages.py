@@ -5,8 +5,6 @@ tagged structs are None, because a default object would be shared and could be c
 The classes are built when their schema is first used. A type checker reads `stubs/`.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from types import SimpleNamespace
 from typing import Any, ClassVar, Generic, Protocol, TypeVar, dataclass_transform

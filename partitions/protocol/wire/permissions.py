@@ -1,8 +1,6 @@
 """Lists the permissions that each API requires, as in Kafka. The handlers check them for each
 resource, and the client names them when a response is denied without a message."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -9,8 +9,6 @@ versions. A field without `versions` is in all of them.
 bytes that they describe.
 """
 
-from __future__ import annotations
-
 import json
 import pkgutil
 import struct

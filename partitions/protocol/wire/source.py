@@ -1,7 +1,5 @@
 """Builds the source of a function: its lines, its globals, and unique local names."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any

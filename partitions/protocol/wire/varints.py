@@ -1,7 +1,5 @@
 """Reads and writes unsigned varints and skips tagged fields (KIP-482), for the compiled codecs."""
 
-from __future__ import annotations
-
 from partitions.protocol.wire.errors import MalformedFrame
 from raftlog.types import Buffer
 

@@ -8,8 +8,6 @@ The peer's budget (`raftlog.core.send_budget`) is then shared out, one message a
    waited longest. So a quiet topic's large batch passes a flood too, and every group advances.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

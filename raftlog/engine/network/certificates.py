@@ -4,8 +4,6 @@ The subject has the form of RFC 2253, most specific part first: `CN=alice,OU=Tea
 many spellings that RFC 2253 allows, this is Java's.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta

@@ -13,8 +13,6 @@ follower gets every index, or the group must go back to sending its own heartbea
 Only one heartbeat with indexes is unanswered at a time, so a slow peer gets no more work.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import islice
 

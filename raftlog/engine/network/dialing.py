@@ -1,8 +1,6 @@
 """Decides which of two nodes dials the other, so that they do not both open a connection, and
 describes a failed attempt."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

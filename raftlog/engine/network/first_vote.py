@@ -17,8 +17,6 @@ A transfer of leadership is not delayed. It shows that a connected majority is a
 its leader takes no writes while it waits, which would slow down rolling restarts.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from raftlog.core import members_of

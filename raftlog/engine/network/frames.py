@@ -4,8 +4,6 @@ All frames share the head of `raftlog.codec`: u32 length, version byte, type byt
 are Raft messages and belong to the codec; the ones here concern the connection as a whole.
 """
 
-from __future__ import annotations
-
 from struct import Struct
 
 from raftlog.codec import VERSION

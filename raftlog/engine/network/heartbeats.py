@@ -17,8 +17,6 @@ restart its timer.
 A heartbeat may end with the commit indexes of covered groups (`commits`).
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Sequence
 from itertools import starmap

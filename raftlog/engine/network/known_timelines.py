@@ -10,8 +10,6 @@ record of their own, which is refreshed before each change of the metadata, and 
 heartbeat interval. Only at startup is a group commit written just for control records.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from struct import Struct
 from typing import Final

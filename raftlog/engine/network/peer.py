@@ -3,8 +3,6 @@
 A *covered* group sends no heartbeats of its own: see `raftlog.engine.network.heartbeats`.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from itertools import islice

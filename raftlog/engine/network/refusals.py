@@ -4,8 +4,6 @@ refused, because it runs on a copy of a data directory or duplicates a node id.
 These are pure functions. `identities` explains the rules, and acts on the results.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 
 from raftlog.engine.network import timelines

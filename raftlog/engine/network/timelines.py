@@ -22,8 +22,6 @@ it does not matter what a directory has forgotten before.
 This module only computes; `identities` acts on the results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from itertools import dropwhile
 from struct import Struct

@@ -1,8 +1,6 @@
 """Defines the interface through which the engine sends frames to its peers. It is implemented on
 real sockets, and on the simulated network."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Protocol, runtime_checkable
 

@@ -5,8 +5,6 @@ so all groups are slowed alike. Dropped ones would be sent again, and which of t
 would be a matter of luck.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Callable
 from typing import NamedTuple

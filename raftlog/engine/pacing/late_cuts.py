@@ -11,8 +11,6 @@ not notice: it keeps entries in memory until they are `stored`, which is reporte
 written. These are the states CUTTING and READING of `raftlog.engine.pauses`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -7,8 +7,6 @@ too slow is repeated after a heartbeat interval, for as long as the core wants i
 takes a group offline.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext

@@ -8,8 +8,6 @@ Clients wait while they have any debt. Leaders' appends wait in memory, so they 
 debt; clients then still get a share.
 """
 
-from __future__ import annotations
-
 import sys
 
 CLIENTS_SHARE = 4

@@ -13,8 +13,6 @@ log nears its size limit, clients and other leaders are made to wait as in steps
 (`wal_space`).
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

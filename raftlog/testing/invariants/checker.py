@@ -5,8 +5,6 @@ each Ready (the core's output) is carried out (`decided`), and at the end of eac
 event loop (`settled`). State that spans replicas and restarts is in `RunHistory` and `Promises`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Protocol

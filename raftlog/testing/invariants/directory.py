@@ -7,8 +7,6 @@ crash, the directory must have the content of `durable` plus a prefix of the cha
 `recovered` checks that.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from typing import NamedTuple

@@ -4,8 +4,6 @@ These records are append-only and hold for the whole run, across crashes. A repl
 one of them breaks Raft's safety properties (paper, figure 3).
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 from typing import NamedTuple

@@ -5,8 +5,6 @@ loss, a vote that there will be no other in this term. Both are compared with th
 that time, and recorded for all later incarnations of the directory.
 """
 
-from __future__ import annotations
-
 from raftlog.messages import (
     AppendReply,
     AppendRequest,

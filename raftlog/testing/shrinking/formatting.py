@@ -1,8 +1,6 @@
 """Formats Raft messages, other frames between nodes, and Readies (the Raft core's output) as
 readable lines, for the report on a failed simulation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from raftlog.codec import decode

@@ -7,8 +7,6 @@ removed too, and each `deliver` is updated with the frame that it delivered. The
 deterministic, so the same schedule always shrinks to the same result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 

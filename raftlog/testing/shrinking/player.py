@@ -10,8 +10,6 @@ the one `age` frames of its kind back, so that a schedule still works if removed
 and indexes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import partial

@@ -3,8 +3,6 @@
 An input is recorded before the node handles it, so the one that causes a failure is the last.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from random import Random

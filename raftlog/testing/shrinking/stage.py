@@ -1,8 +1,6 @@
 """Provides the processes and the network for replaying a recorded simulation. Clocks advance, jobs
 finish and frames arrive only when a recorded event says so."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from heapq import heappop, heappush
 from random import Random

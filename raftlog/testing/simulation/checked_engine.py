@@ -1,8 +1,6 @@
 """Subclasses of the production engine and Raft core that report each step to the simulation's
 invariant checker."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from raftlog.core import Node, Timing

@@ -5,8 +5,6 @@ returns a `SeedResult` or raises: `Violation` for a broken invariant, any other 
 defect that an assertion found first.
 """
 
-from __future__ import annotations
-
 import gc
 from collections import Counter
 from dataclasses import dataclass

@@ -1,8 +1,6 @@
 """Simulates the connections between nodes. Two nodes connect when they can reach each other, and
 the connection ends when either process does."""
 
-from __future__ import annotations
-
 from itertools import combinations
 
 from raftlog.testing.simulation.node import RaftWorld

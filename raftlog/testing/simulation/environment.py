@@ -1,8 +1,6 @@
 """Holds what the nodes and Raft groups of one simulation share: options, time, network, the trace
 of events, and the counters of rare code paths."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from raftlog.testing.network import VirtualNetwork

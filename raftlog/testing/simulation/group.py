@@ -1,8 +1,6 @@
 """Simulates one Raft group: its replicas, the checker of its invariants, and clients that read and
 write."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from functools import partial

@@ -13,8 +13,6 @@ timeout. So one attack takes these steps:
 4. The new leader accepts a write, and the old one gets reads while it relies on its lease.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from random import Random

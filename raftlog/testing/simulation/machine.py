@@ -4,8 +4,6 @@ An append-only list is the strictest register there is: the length of what a rea
 against every write and every other read, so linearizability is checked by comparing integers.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterator
 from struct import Struct

@@ -4,8 +4,6 @@ Every fault also schedules its own end (a restart, a repaired link, a resume), s
 overlap but do not accumulate until the cluster stands still.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 

@@ -6,8 +6,6 @@ adds all new members as learners and then exchanges the voters, even if some are
 are retried a little later, maybe with another leader.
 """
 
-from __future__ import annotations
-
 from random import Random
 
 from raftlog.engine.reconfiguration import next_step

@@ -5,8 +5,6 @@ Every field of `SimOptions` has an argument of its name; `--quality` and `--timi
 fields. `arguments` and `override` are inverse to each other.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Iterator
 from dataclasses import asdict, fields, replace

@@ -1,8 +1,6 @@
 """Simulates a process that can crash in the middle of a callback, and whose event loop may handle
 events in delayed batches."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

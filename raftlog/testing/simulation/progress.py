@@ -5,8 +5,6 @@ The file is one JSON object, replaced atomically. It also has the totals, so tha
 covers all seeds and not only those since the last interruption.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections import Counter

@@ -1,8 +1,6 @@
 """Runs the production code of a Raft replica on a simulated node, and reports what it does to the
 invariant checker."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Protocol
 

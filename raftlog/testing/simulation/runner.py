@@ -4,8 +4,6 @@ The report of a failure has the broken invariant, the last events before it, and
 reproduces it.
 """
 
-from __future__ import annotations
-
 import textwrap
 import traceback
 from collections import Counter

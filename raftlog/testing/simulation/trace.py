@@ -4,8 +4,6 @@ A trace has only times and values, no object addresses and no hashes, so that tw
 seed give the same bytes under any PYTHONHASHSEED.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from hashlib import sha256

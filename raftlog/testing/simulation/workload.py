@@ -7,8 +7,6 @@ writes, is at least its `floor`. That is the longest list seen by any operation 
 this one began.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass

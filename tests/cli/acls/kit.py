@@ -1,7 +1,5 @@
 """Brokers with ACLs, on which commands run as an administrator or as the user alice."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """For each row of the table of ACLs, a cluster in which the command has something to do."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64encode
 from collections.abc import Callable, Sequence

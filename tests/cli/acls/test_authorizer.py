@@ -1,7 +1,5 @@
 """No broker ignores the stored ACLs, unless its settings say so."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings.security import AUTHORIZER

@@ -1,7 +1,5 @@
 """The commands name groups of users, and say when their ACLs have no effect."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """No command takes what its user may not see for absent."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from functools import partial

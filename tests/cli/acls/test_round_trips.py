@@ -4,8 +4,6 @@ Each command runs on a small and on a larger simulated cluster. A loop that awai
 each topic, group or partition shows as a difference.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Delay topics and dead letters lead past no ACL."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.acls import AclPermission

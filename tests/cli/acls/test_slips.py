@@ -1,7 +1,5 @@
 """`quorate acl` stores what was meant, and can still delete what was stored with a slip."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

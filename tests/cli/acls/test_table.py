@@ -3,8 +3,6 @@
 Each row runs as the administrator, then with exactly its ACLs, and then without each of them.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import tempfile

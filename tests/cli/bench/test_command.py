@@ -1,7 +1,5 @@
 """Options, topics and reading, with simulated brokers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Latencies at a fixed rate, with a producer and a broker on virtual time."""
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """A broker's directory without a broker."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

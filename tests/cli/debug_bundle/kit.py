@@ -1,7 +1,5 @@
 """Looking into an archive."""
 
-from __future__ import annotations
-
 import tarfile
 from pathlib import Path
 

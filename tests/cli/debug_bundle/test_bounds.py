@@ -1,7 +1,5 @@
 """Brokers that name others without end, or take their time, cost a bounded time."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 from typing import Any

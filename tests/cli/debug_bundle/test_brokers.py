@@ -1,7 +1,5 @@
 """What brokers and their admin ports are asked."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 import threading

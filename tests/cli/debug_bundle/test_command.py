@@ -1,7 +1,5 @@
 """`quorate debug bundle` where no broker answers."""
 
-from __future__ import annotations
-
 import errno
 import json
 import socket

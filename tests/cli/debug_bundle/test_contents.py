@@ -1,7 +1,5 @@
 """Names, limits and the file itself; what a manifest says."""
 
-from __future__ import annotations
-
 import json
 import os
 import stat

@@ -1,7 +1,5 @@
 """What is read on this machine's disks, and what never is."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`quorate dev` and the fixture on a small disk, and without a home directory."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from types import SimpleNamespace

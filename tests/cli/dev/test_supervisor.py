@@ -1,7 +1,5 @@
 """`quorate dev`'s supervision, with processes that only look like brokers."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

@@ -1,7 +1,5 @@
 """Listeners that stand for clusters, and a home without profiles."""
 
-from __future__ import annotations
-
 import os
 import socket
 import socketserver

@@ -1,7 +1,5 @@
 """Addresses, client files and profiles."""
 
-from __future__ import annotations
-
 import json
 import stat
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Every command connects where, and how, `partitions.clients.tools.destination` says."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """An application's client file beside the options of a command."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

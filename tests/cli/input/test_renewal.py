@@ -1,7 +1,5 @@
 """A long-running program reads its credentials again when their files change."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Completion in real shells, on a terminal, as a user has it."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 

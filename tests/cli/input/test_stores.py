@@ -1,7 +1,5 @@
 """Java's stores of certificates and keys, with librdkafka and with our own connections."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 from pathlib import Path

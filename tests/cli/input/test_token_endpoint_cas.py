@@ -1,7 +1,5 @@
 """librdkafka trusts the same CAs for a token endpoint as our own client."""
 
-from __future__ import annotations
-
 import ssl
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The settings of OAUTHBEARER, with an identity provider on loopback."""
 
-from __future__ import annotations
-
 import json
 import threading
 from base64 import urlsafe_b64decode

@@ -1,7 +1,5 @@
 """Real faults move the metrics that the alerts read. `test_alerts.py` tests the rules on them."""
 
-from __future__ import annotations
-
 import errno
 import re
 import socket

@@ -1,7 +1,5 @@
 """Prometheus' own tool checks the rules, and runs each on series that should fire it or not."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Rules and dashboards name only what exists, and the chart has the same ones."""
 
-from __future__ import annotations
-
 import json
 import re
 from itertools import combinations

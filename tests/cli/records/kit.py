@@ -1,7 +1,5 @@
 """Records as printers take them."""
 
-from __future__ import annotations
-
 from partitions.protocol.records import Record
 from partitions.protocol.records.unpacking import PartitionRecords
 

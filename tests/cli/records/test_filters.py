@@ -1,7 +1,5 @@
 """A filter finds what people read in a record, and its shortcut never hides a match."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

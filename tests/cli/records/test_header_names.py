@@ -1,7 +1,5 @@
 """Names of headers that the client library cannot read."""
 
-from __future__ import annotations
-
 import json
 from unittest.mock import AsyncMock
 

@@ -1,7 +1,5 @@
 """A line without a key takes no other line with it when `produce` fills a compacted topic."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

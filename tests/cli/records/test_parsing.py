@@ -1,7 +1,5 @@
 """What `quorate produce` makes of lines, and what `quorate consume` makes of records."""
 
-from __future__ import annotations
-
 import io
 import json
 import tracemalloc

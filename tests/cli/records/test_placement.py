@@ -1,7 +1,5 @@
 """`produce` follows the partitioner that has placed a compacted topic's keys."""
 
-from __future__ import annotations
-
 from zlib import crc32
 
 import pytest

@@ -1,7 +1,5 @@
 """The last records of partitions whose offsets have gaps."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

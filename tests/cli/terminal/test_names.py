@@ -1,7 +1,5 @@
 """Names that clients chose stay text: on a terminal, in JSON, and in commands to paste."""
 
-from __future__ import annotations
-
 import ast
 import io
 import json

@@ -1,7 +1,5 @@
 """Results as tables and as JSON, and the templates of `quorate consume --format`."""
 
-from __future__ import annotations
-
 import io
 import json
 import sys

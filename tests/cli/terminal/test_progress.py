@@ -1,7 +1,5 @@
 """What is said while a command waits, and when Ctrl-C comes in the middle."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -1,7 +1,5 @@
 """The metrics of several brokers as one page."""
 
-from __future__ import annotations
-
 import pytest
 
 from cli.workers.endpoints import LABEL, merged

@@ -1,7 +1,5 @@
 """What workers report, and when one hangs."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The supervisor of a machine's workers, with processes that only report as workers do."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -4,8 +4,6 @@ This process builds the `images`, and prints the rows. The `node`, the `steps` a
 in a child, in namespaces of their own: it has no route out, and all its processes end with it.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import signal

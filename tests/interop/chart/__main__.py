@@ -1,7 +1,5 @@
 """The child of `run`, inside the node's namespaces."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

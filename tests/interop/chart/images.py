@@ -1,7 +1,5 @@
 """The images for the node, which cannot pull any."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 They keep librdkafka's default timeouts and backoffs, so their stalls are those that users see.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 

@@ -4,8 +4,6 @@ Unlike in a usual cluster, all of them are processes and administrators, and vol
 CoreDNS has kubeadm's times: its records live for 30 s, and it caches them as long.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import resource

@@ -1,7 +1,5 @@
 """What an operator does with the chart. `main` prints each step's result as JSON."""
 
-from __future__ import annotations
-
 import json
 import sys
 import time

@@ -4,8 +4,6 @@ The first half has one broker of each. In the second, one of three is down, and 
 Exit code 1 for a difference that the manual does not list, and if a full run leaves out a version.
 """
 
-from __future__ import annotations
-
 import argparse
 import secrets
 import sys

@@ -1,7 +1,5 @@
 """What a sequence talks to: it sends requests to one system, and keeps the responses."""
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Where two responses differ, and whether the manual lists that."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

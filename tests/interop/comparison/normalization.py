@@ -3,8 +3,6 @@
 A name in these tables is that of a field in every API, or `api.field` for one API.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Runs sequences against both systems, and reports what differs."""
 
-from __future__ import annotations
-
 import reprlib
 import time
 import traceback

@@ -1,7 +1,5 @@
 """Faults of requests that Kafka's parser overlooks, so that real clients have them."""
 
-from __future__ import annotations
-
 from random import Random
 
 from partitions.protocol.wire.varints import write_uvarint

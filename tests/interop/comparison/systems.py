@@ -1,7 +1,5 @@
 """Both systems with the same settings: one broker, or three of which the last is down."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

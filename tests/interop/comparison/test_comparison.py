@@ -1,7 +1,5 @@
 """The comparison finds differences, and an entry of the list hides no others."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.protocol import wire

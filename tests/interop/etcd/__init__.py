@@ -6,5 +6,3 @@ starts the members, `parts` lists what is run: all of it by `make interop`, or e
 
     python -m tests.interop.etcd --only tooz --on Quorate
 """
-
-from __future__ import annotations

@@ -1,7 +1,5 @@
 """Run only what was written for etcd, and print what became of it on each system."""
 
-from __future__ import annotations
-
 import argparse
 
 from tests.interop.__main__ import installed, show, table

@@ -1,7 +1,5 @@
 """The Python environment of all that is run, apart from quorate's own."""
 
-from __future__ import annotations
-
 import subprocess
 import tarfile
 import venv

@@ -1,7 +1,5 @@
 """Calls of etcdctl, in `etcdctl.txt` with what they print when they turn to etcd."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

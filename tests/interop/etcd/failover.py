@@ -1,8 +1,6 @@
 """Moves and kills PostgreSQL's leader, and the store's, while rows are written. Patroni
 authenticates with a password."""
 
-from __future__ import annotations
-
 import time
 from contextlib import ExitStack, closing
 from functools import partial

@@ -1,7 +1,5 @@
 """Everything that is run, by its name, and its results on each system."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import chain

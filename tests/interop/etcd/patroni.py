@@ -1,7 +1,5 @@
 """Two PostgreSQL servers under Patroni, which keeps its state in the store."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """etcd 3.6, built from its Go module: conda-forge and PyPI only have older releases."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

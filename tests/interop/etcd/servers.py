@@ -1,7 +1,5 @@
 """Three members with etcd's API, of etcd and of quorate."""
 
-from __future__ import annotations
-
 import socket
 from abc import abstractmethod
 from collections.abc import Iterator, Sequence

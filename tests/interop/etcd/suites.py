@@ -1,7 +1,5 @@
 """The tests of clients for etcd that are written in Python."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Mapping, Sequence

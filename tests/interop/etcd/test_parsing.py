@@ -1,7 +1,5 @@
 """What is read from transcripts and reports, and what may vary."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.interop.etcd import etcdctl, suites

@@ -1,7 +1,5 @@
 """Two people take turns at one browser. The only argument is a folder for its profile."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

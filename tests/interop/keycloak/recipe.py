@@ -1,7 +1,5 @@
 """Follows the recipe for teams. Only the clients' secrets are filled in."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from base64 import b64encode

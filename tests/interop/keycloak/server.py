@@ -1,7 +1,5 @@
 """Installs Keycloak from Maven, and starts it at https://id.example on a machine of the manual."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

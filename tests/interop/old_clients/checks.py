@@ -1,7 +1,5 @@
 """What every old client must do. `name` is new for each check, for its topics and groups."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from random import Random

@@ -1,7 +1,5 @@
 """The libraries: how each is installed and started."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

@@ -1,8 +1,6 @@
 """Brokers with a second listener for authentication, and what the checks ask them with current
 clients."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager

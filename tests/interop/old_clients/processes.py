@@ -1,7 +1,5 @@
 """Runs the programs that drive the libraries."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The rows of the old clients in the table of `make interop`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from functools import partial

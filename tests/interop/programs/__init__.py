@@ -5,8 +5,6 @@ every key the output must be 1, 2, 3 and so on: a lost record, a lost state, a r
 wrong order all show. `survival` kills the brokers and the program.
 """
 
-from __future__ import annotations
-
 from tests.interop.programs.connect import Connect
 from tests.interop.programs.debezium import Debezium
 from tests.interop.programs.go_programs import KafkaGo

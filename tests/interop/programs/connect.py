@@ -1,7 +1,5 @@
 """Kafka Connect, distributed, and its file connectors."""
 
-from __future__ import annotations
-
 import json
 import urllib.error
 import urllib.request

@@ -1,7 +1,5 @@
 """Debezium in Kafka Connect: from the tables of PostgreSQL to a topic for each."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Faust: count words. Arguments: brokers, directory for the state."""
 
-from __future__ import annotations
-
 import sys
 
 import faust

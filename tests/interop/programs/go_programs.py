@@ -1,7 +1,5 @@
 """A program on segmentio/kafka-go, of the version in `kafka_go/go.mod`."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Apache Iceberg's sink in Kafka Connect, with the settings that the manual shows."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from pathlib import Path

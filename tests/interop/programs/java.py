@@ -1,7 +1,5 @@
 """Java programs, by default from the jars of `jars.xml`."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """MirrorMaker 2, from one cluster to another."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Reads what a program has written: for every key the numbers 1, 2, 3 and so on."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence

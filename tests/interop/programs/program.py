@@ -1,7 +1,5 @@
 """What the programs have in common."""
 
-from __future__ import annotations
-
 import shutil
 from abc import ABC, abstractmethod
 from collections import Counter

@@ -1,7 +1,5 @@
 """Quix Streams and Faust: word counts in an environment with the libraries that they need."""
 
-from __future__ import annotations
-
 import subprocess
 import venv
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Quix Streams: count words exactly once. Arguments: brokers, directory for the state."""
 
-from __future__ import annotations
-
 import sys
 
 from quixstreams import Application, State

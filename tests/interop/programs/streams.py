@@ -1,7 +1,5 @@
 """Kafka Streams: the word count of its own examples."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -1,8 +1,6 @@
 """Kills every broker in turn, and then the program, while the program works; or runs a program
 with one broker down."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from functools import partial

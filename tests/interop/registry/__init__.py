@@ -3,8 +3,6 @@
 Each is a program that gets the addresses of the brokers and the registry, and fails with a message.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

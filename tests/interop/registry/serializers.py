@@ -3,8 +3,6 @@
 Producer and consumer have clients of their own, so each schema comes from the registry.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import tempfile

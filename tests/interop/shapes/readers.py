@@ -1,7 +1,5 @@
 """The clients that read the table, and what is demanded of them."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

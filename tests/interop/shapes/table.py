@@ -1,7 +1,5 @@
 """The table of log shapes and their positions. Each cell is a topic with one partition."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 from itertools import count

@@ -1,7 +1,5 @@
 """A Spring Boot application sends and receives with the settings that the manual prints."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

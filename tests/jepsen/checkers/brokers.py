@@ -4,8 +4,6 @@ Sends take the next offset immediately, and the end of a transaction takes anoth
 get committed records in the order of the log, up to the first open transaction.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """Readable histories for tests."""
 
-from __future__ import annotations
-
 import json
 
 from jepsen.histories.operation import INVOKE, Op

@@ -1,7 +1,5 @@
 """The checker of delayed records. Times are ms of the history, and the wall clock is T0 ahead."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen.checkers.delays import ON_PURPOSE, PATIENCE_MS, judge

@@ -1,7 +1,5 @@
 """A run is only valid if it has tested something, and if the service has come back."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """Linearizability of short histories. `test_linearization_search` has larger ones."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen.checkers.linearizability import judge

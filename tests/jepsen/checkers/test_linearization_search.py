@@ -1,7 +1,5 @@
 """The search on generated histories."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from math import inf

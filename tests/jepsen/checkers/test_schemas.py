@@ -1,7 +1,5 @@
 """The figures of the schema registry's checker."""
 
-from __future__ import annotations
-
 from jepsen.checkers.schemas import judge
 from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Op
 

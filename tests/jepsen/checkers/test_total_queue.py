@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 
 from jepsen.checkers.total_queue import IDLE_DEQUEUES, judge

@@ -1,7 +1,5 @@
 """The group assignment. Simulated runs of `offsets` and `copy` test the rest."""
 
-from __future__ import annotations
-
 import json
 
 from jepsen.clients.members import shares

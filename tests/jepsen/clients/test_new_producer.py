@@ -1,7 +1,5 @@
 """New producers on simulated brokers, whose leader freezes before their first batch."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

@@ -1,7 +1,5 @@
 """What the client with transactions records as failed, and which ids the clients get."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 

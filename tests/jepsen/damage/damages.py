@@ -1,7 +1,5 @@
 """Every kind of damage to a history, at every place where it fits."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from copy import deepcopy

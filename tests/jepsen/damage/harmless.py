@@ -1,7 +1,5 @@
 """Changes after which a history is still one of a correct system, and why."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable

@@ -1,7 +1,5 @@
 """The history of a simulated run with faults, for each workload."""
 
-from __future__ import annotations
-
 import json
 from functools import cache
 from random import Random

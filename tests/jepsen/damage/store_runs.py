@@ -1,7 +1,5 @@
 """Runs of the store's workloads on virtual members, whose leader is killed and cut off."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import aclosing, contextmanager
 from random import Random

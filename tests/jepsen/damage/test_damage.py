@@ -1,7 +1,5 @@
 """No damage to the history of a simulated run leaves it valid, unless it is listed as harmless."""
 
-from __future__ import annotations
-
 import json
 import re
 from random import Random

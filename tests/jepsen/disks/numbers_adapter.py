@@ -1,7 +1,5 @@
 """The adapter for `numbers_node`."""
 
-from __future__ import annotations
-
 import json
 import socket
 import sys

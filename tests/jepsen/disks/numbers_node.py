@@ -1,7 +1,5 @@
 """Serves a set of numbers from a file: `python numbers_node.py FILE HOST PORT SYNCS`."""
 
-from __future__ import annotations
-
 import json
 import os
 import socketserver

@@ -1,7 +1,5 @@
 """quorate's file system on failing disks."""
 
-from __future__ import annotations
-
 import errno
 from contextlib import closing
 from pathlib import Path

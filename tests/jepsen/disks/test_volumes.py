@@ -1,7 +1,5 @@
 """Whatever mounts runs in a process of its own, since it enters a mount namespace for good."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

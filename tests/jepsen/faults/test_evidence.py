@@ -1,7 +1,5 @@
 """Faults tell whether they had an effect."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """The affected links of each fault, without real links."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Faults reach all processes of a node, and no others."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

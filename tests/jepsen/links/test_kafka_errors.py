@@ -1,7 +1,5 @@
 """Where the relay puts an injected error, and which requests meet it."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen.links.kafka_errors import WITH_TOPICS, topic_key

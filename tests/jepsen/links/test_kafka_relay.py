@@ -1,7 +1,5 @@
 """The relay between a client and a broker, both played by the test."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

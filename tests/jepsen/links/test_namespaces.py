@@ -1,7 +1,5 @@
 """Links between network namespaces, without brokers."""
 
-from __future__ import annotations
-
 import os
 import socket
 from shutil import which

@@ -1,7 +1,5 @@
 """Links between processes of the test, without brokers and root."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Proxies between sockets of this process."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Whole runs with an adapter that hangs or fails, each in its own process and with short limits."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

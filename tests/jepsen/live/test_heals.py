@@ -1,7 +1,5 @@
 """A run that is aborted heals its faults, or names them."""
 
-from __future__ import annotations
-
 import signal
 import threading
 

@@ -1,7 +1,5 @@
 """Runs on a system in memory, with very short faults."""
 
-from __future__ import annotations
-
 import signal
 import sqlite3
 import sys

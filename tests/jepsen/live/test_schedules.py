@@ -1,7 +1,5 @@
 """Which faults a live run injects, and what it says of those that tested too little."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import ExitStack
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Releases have no option that enables a mutant."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """Live runs find the bugs that Jepsen has reported in other brokers."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen import runs

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 
 from tests.jepsen.remote.sshd import open_cluster

@@ -1,7 +1,5 @@
 """A user's adapter that knows nothing of SSH. Its nodes answer with the text of a file."""
 
-from __future__ import annotations
-
 import socket
 import sys
 

@@ -4,8 +4,6 @@ They have the users `root`, `admin`, who may use sudo, and `guest`. They do not 
 files, and end with the test, even if it is killed.
 """
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """However a run ends during a pause and a cut, nothing of it stays on the machines."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """The options that name machines."""
 
-from __future__ import annotations
-
 import click
 import pytest
 from click.testing import CliRunner

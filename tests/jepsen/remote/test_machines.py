@@ -1,7 +1,5 @@
 """Nodes, files and links on machines with a real sshd."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Built-in systems run on other machines, and each fault shows its effect there."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import shutil

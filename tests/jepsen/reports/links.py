@@ -1,7 +1,5 @@
 """What a report needs of each anomaly."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from jepsen.checkers.verdict import Verdict

@@ -1,7 +1,5 @@
 """Reports in a real browser."""
 
-from __future__ import annotations
-
 import re
 from random import Random
 

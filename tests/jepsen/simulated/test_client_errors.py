@@ -1,7 +1,5 @@
 """The workloads' clients accept an error only where Kafka would give it too."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen.clients.client import Unknown

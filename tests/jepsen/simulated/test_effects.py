@@ -1,7 +1,5 @@
 """Each simulated fault is seen to have an effect on running brokers, and none on dead ones."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen.simulated import SCENARIOS, run_seed, system

@@ -1,7 +1,5 @@
 """Every simulated run compares health with the truth."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen.simulated import SimulationPlan, simulate

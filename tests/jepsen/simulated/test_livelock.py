@@ -1,7 +1,5 @@
 """A simulation that would never end fails with its seed."""
 
-from __future__ import annotations
-
 import gc
 import signal
 from contextlib import suppress

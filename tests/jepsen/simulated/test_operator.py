@@ -1,7 +1,5 @@
 """The scenario `operator` does what it says, and notices what it should."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import count, islice
 from random import Random

@@ -1,7 +1,5 @@
 """The swarm's checks of `can-stop` and of automatic repair pass, and each can fail."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Runs are reproducible, and have a trace."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

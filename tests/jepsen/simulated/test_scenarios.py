@@ -1,7 +1,5 @@
 """Brokers keep their guarantees in every scenario."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -4,8 +4,6 @@ Any change of the brokers shifts what a seed does. So a test that needs a certai
 its own draw, and looks at a few seeds of it.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from contextlib import suppress

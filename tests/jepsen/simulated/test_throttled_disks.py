@@ -1,7 +1,5 @@
 """The swarm's faults hit brokers that switch references on or off, and its check can fail."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

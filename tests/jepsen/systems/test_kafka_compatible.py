@@ -1,7 +1,5 @@
 """A broker that is given by commands, or by its address."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """The workload `lock` through each API of the store, and the fixture that stands on the suite."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

@@ -1,7 +1,5 @@
 """Counts in how many seeds the suite finds each toy's bug. Exits with 1 if a twin is INVALID."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections import Counter

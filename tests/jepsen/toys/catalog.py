@@ -1,7 +1,5 @@
 """The broken toys, each with the workload and the fault that fit its bug."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from tests.jepsen.toys.cluster import Bug

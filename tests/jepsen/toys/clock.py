@@ -1,7 +1,5 @@
 """Virtual time for the toys and their clients. It costs a tenth of what trio's would."""
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import types

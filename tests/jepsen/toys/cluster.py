@@ -1,7 +1,5 @@
 """A small Raft with switches for bugs. Messages between nodes are calls that the links may stop."""
 
-from __future__ import annotations
-
 import itertools
 from collections import Counter
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """What the toys offer on their replicated log: keys, a watch, a lock and a queue, with clients."""
 
-from __future__ import annotations
-
 from collections import deque
 from contextlib import suppress
 from math import inf

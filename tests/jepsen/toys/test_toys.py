@@ -1,7 +1,5 @@
 """The suite finds each toy's bug, accepts its twin, and says what a run has not tried."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 import pytest

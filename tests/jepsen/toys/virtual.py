@@ -1,7 +1,5 @@
 """Runs a toy through the suite's live runner, nemesis and checkers, without threads or waiting."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path

@@ -3,8 +3,6 @@
 Each has a correct version, and faulty ones.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from itertools import count
 from threading import Lock

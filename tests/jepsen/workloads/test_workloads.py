@@ -1,7 +1,5 @@
 """Workloads detect faulty systems, and accept correct ones."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from copy import deepcopy

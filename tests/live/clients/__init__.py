@@ -6,8 +6,6 @@ alone except where a parameter says otherwise. The broker's refusals come out as
 `partitions.protocol.errors.KafkaError`, whatever class the library has for them.
 """
 
-from __future__ import annotations
-
 from tests.live.clients.interface import Client, Record, Stored
 
 __all__ = ["Client", "Record", "Stored"]

@@ -1,7 +1,5 @@
 """aiokafka: asyncio, with a protocol implementation of its own."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Coroutine, Sequence
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """librdkafka, through confluent-kafka."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Iterator, Sequence

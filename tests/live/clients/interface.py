@@ -1,7 +1,5 @@
 """What the tests ask of a client library."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 

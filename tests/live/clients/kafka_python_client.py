@@ -1,7 +1,5 @@
 """kafka-python: a client in pure Python with a protocol implementation of its own."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from typing import Any, TypeVar

@@ -3,8 +3,6 @@
 Those named `test_times_out_*` fail. All others pass, in any order. The mark `small` selects a few.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

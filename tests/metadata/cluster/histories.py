@@ -1,7 +1,5 @@
 """Random valid histories of metadata records, with a plain-dictionary oracle of their sum."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

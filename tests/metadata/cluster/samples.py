@@ -1,7 +1,5 @@
 """Records and images for tests of metadata."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from metadata.cluster import records as r

@@ -1,7 +1,5 @@
 """Decisions on ACLs, and the filters that select them."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.acls import MATCH, AclFilter, acl_text

@@ -1,7 +1,5 @@
 """A cluster of level 1 writes nothing that its former release cannot read."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

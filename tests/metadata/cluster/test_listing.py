@@ -1,7 +1,5 @@
 """The controller's list of pending operations, on its way through a broker of either release."""
 
-from __future__ import annotations
-
 import cbor2
 
 from metadata.cluster.reconciling.listing import ListedOperation, decode_rows, encode_rows

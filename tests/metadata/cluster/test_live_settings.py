@@ -1,7 +1,5 @@
 """A broker's settings as of now."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster import records as r

@@ -1,7 +1,5 @@
 """The plans of the reconciler, on a model of brokers with disks."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """The usual ways in which editors and shells save a text."""
 
-from __future__ import annotations
-
 from itertools import product
 
 ENCODINGS = ("utf-8", "utf-8 marked")

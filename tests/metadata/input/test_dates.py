@@ -1,7 +1,5 @@
 """Points in time, in the forms that people and programs write."""
 
-from __future__ import annotations
-
 import random
 from contextlib import suppress
 from datetime import datetime, timedelta, timezone

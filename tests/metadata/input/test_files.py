@@ -1,7 +1,5 @@
 """The reader of users' files."""
 
-from __future__ import annotations
-
 import io
 import os
 import random

@@ -1,7 +1,5 @@
 """Java's properties, and the two formats of a broker's file."""
 
-from __future__ import annotations
-
 import random
 
 import javaproperties

@@ -1,7 +1,5 @@
 """What must not leave the machine is hidden."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

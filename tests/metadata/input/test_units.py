@@ -1,7 +1,5 @@
 """Durations, sizes, rates and escapes, and their use in every setting."""
 
-from __future__ import annotations
-
 import random
 from contextlib import suppress
 from fractions import Fraction

@@ -4,8 +4,6 @@ Revisions are counted back from the present one, until `dated` makes revisions o
 left of a history without some of its operations still means the same.
 """
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

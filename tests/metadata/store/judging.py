@@ -6,8 +6,6 @@ was seen. A write whose outcome nobody knows may have happened, once: it did if 
 A deletion does not say whose it is, so every write also puts a key that is read in the end.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator
 from typing import NamedTuple

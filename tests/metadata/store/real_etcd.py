@@ -1,7 +1,5 @@
 """A real etcd, asked through its JSON gateway what a `StoreMachine` is asked."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -3,8 +3,6 @@
 Every history begins in an empty store, at whatever revision etcd has come to by then.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from random import Random
 from typing import Any

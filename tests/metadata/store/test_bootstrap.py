@@ -1,7 +1,5 @@
 """Who bootstraps a store, and that nobody can bootstrap a second one that works."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 

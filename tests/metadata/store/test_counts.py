@@ -1,7 +1,5 @@
 """What one put costs in messages between the members does not grow unnoticed."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.store.operations import Put

@@ -1,7 +1,5 @@
 """An unexpected exception ends one request, one connection or one turn. In an apply it is fatal."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any, NoReturn

@@ -1,7 +1,5 @@
 """Histories that break one promise each: the judges have to say so."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 

@@ -1,7 +1,5 @@
 """Keys, revisions and compaction, against a model that keeps a whole copy of every revision."""
 
-from __future__ import annotations
-
 import gc
 
 import pytest

@@ -1,7 +1,5 @@
 """States of many keys: their memory, and the work on them that is done in steps."""
 
-from __future__ import annotations
-
 import tracemalloc
 from random import Random
 

@@ -1,7 +1,5 @@
 """An embedded store's directory is marked before an entry or a snapshot of level 2 is written."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.store.level_marker import StoreLevelMarker

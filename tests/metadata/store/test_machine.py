@@ -1,7 +1,5 @@
 """The whole state machine: entries, leases and snapshots."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """Members of a store at work, on virtual time: writes are applied once, leases end in time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Members come and go while the store works, on virtual time."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.store.errors import InvalidRequest, NotAMember

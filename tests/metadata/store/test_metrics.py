@@ -1,7 +1,5 @@
 """The metrics in etcd's alerts and dashboard move when they should."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from urllib.error import HTTPError

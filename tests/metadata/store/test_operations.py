@@ -1,7 +1,5 @@
 """What comes from outside is an operation that can be carried out, or is refused."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What is committed can be applied, snapshotted and loaded: all else is refused before."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

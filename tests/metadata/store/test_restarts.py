@@ -1,7 +1,5 @@
 """A restarted member answers no stale read before it has caught up."""
 
-from __future__ import annotations
-
 from math import inf
 
 import pytest

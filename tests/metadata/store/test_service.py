@@ -1,7 +1,5 @@
 """What a member answers to clients whose connections come and go."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from metadata.rpc import Rpc, RpcAnswer

@@ -1,7 +1,5 @@
 """Writes that are sent again, late or never."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

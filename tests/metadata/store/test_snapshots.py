@@ -1,7 +1,5 @@
 """A store as a file: nothing damaged is taken, and the store that begins with it is another one."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import cbor2

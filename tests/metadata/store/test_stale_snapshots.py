@@ -1,7 +1,5 @@
 """The whole log of a member, as a snapshot."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.store import stale_snapshots

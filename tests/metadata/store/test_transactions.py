@@ -1,7 +1,5 @@
 """Rules of reads, writes and transactions; `test_against_etcd` looks for those that are missing."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.store.errors import FutureRevision, KeyNotFound, LeaseNotFound, Refused

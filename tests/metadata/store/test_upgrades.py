@@ -1,7 +1,5 @@
 """The store's feature level rises when all members support it, and not before."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.store.errors import InvalidRequest

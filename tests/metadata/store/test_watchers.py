@@ -1,7 +1,5 @@
 """Who is woken by a change, also when a member that is behind is given a snapshot."""
 
-from __future__ import annotations
-
 from functools import partial
 from random import Random
 

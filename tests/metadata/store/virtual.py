@@ -1,7 +1,5 @@
 """Several members of a store in one thread: virtual time, network and disks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any

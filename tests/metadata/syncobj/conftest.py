@@ -1,7 +1,5 @@
 """Programs with one member, which are started again with what they had."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

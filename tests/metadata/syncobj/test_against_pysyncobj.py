@@ -1,7 +1,5 @@
 """The same program on PySyncObj's engine and on ours: what goes wrong there does not here."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

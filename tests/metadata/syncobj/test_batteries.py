@@ -1,7 +1,5 @@
 """PySyncObj's data types do what they say, and are what they were after a restart."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 

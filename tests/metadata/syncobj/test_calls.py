@@ -1,7 +1,5 @@
 """Calls of replicated methods: who hears what they come to, and what they may consist of."""
 
-from __future__ import annotations
-
 import asyncio
 import enum
 import os

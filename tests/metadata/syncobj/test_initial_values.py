@@ -1,7 +1,5 @@
 """A new release's initial values do not change an acknowledged state."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """What the exception of a signal handler does to replicated methods, and to their callers."""
 
-from __future__ import annotations
-
 import re
 import sys
 import time

@@ -1,7 +1,5 @@
 """Programs with more than one member."""
 
-from __future__ import annotations
-
 import shutil
 import socket
 from collections.abc import Callable

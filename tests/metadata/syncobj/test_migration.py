@@ -1,7 +1,5 @@
 """Programs that ran on PySyncObj go on here with what they had."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

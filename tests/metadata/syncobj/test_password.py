@@ -1,7 +1,5 @@
 """A password encrypts the traffic between members."""
 
-from __future__ import annotations
-
 import hashlib
 
 import pytest

@@ -1,7 +1,5 @@
 """Patroni's own store on PySyncObj, a large program that ticks by itself, unchanged on ours."""
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Iterator

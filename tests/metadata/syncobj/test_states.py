@@ -1,7 +1,5 @@
 """Snapshots of replicated objects: as of one moment, whatever the methods do meanwhile."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections import deque

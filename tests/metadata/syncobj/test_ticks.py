@@ -1,7 +1,5 @@
 """Programs that tick by themselves: everything happens in the thread that calls `doTick`."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import sys

@@ -1,7 +1,5 @@
 """Values of replicated objects: what comes back is what was given, or it is refused."""
 
-from __future__ import annotations
-
 import enum
 from collections import OrderedDict, deque, namedtuple
 from random import Random

@@ -1,7 +1,5 @@
 """Versions of methods: releases that run beside each other carry out the same ones."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The real stores: a folder, and obstore against a server on loopback, with fixed credentials."""
 
-from __future__ import annotations
-
 import base64
 import itertools
 import os

@@ -1,7 +1,5 @@
 """Slow links, buckets with Object Lock, and large directories."""
 
-from __future__ import annotations
-
 import os
 import socket
 import threading

@@ -1,7 +1,5 @@
 """The error codes are the protocol's."""
 
-from __future__ import annotations
-
 from kio.schema.errors import ErrorCode as KioErrorCode
 
 from partitions.protocol.errors import ErrorCode, KafkaError

@@ -1,7 +1,5 @@
 """The opener of identity providers' URLs."""
 
-from __future__ import annotations
-
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from urllib.error import HTTPError

@@ -5,8 +5,6 @@ passes, only later. `python -m tests.partitions.sim.first_seeds` takes the new o
 `make guards`.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

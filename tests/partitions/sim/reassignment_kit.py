@@ -1,7 +1,5 @@
 """Wait for the move of a simulated partition, and read what it holds."""
 
-from __future__ import annotations
-
 from metadata.cluster.image import Topic
 from partitions.protocol.records import iter_records, split_batches
 from partitions.testing import SimCluster

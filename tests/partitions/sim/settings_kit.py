@@ -1,7 +1,5 @@
 """Change the settings of a simulated cluster while it runs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from metadata.cluster.quorum.controller_operations import ALTER_CONFIGS

@@ -1,7 +1,5 @@
 """Short stories about simulated brokers, each with the mutant that it catches."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen.mutants import MUTANTS

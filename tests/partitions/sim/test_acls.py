@@ -1,7 +1,5 @@
 """Brokers need no permissions among themselves, and ACLs made through one broker apply on all."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from metadata.cluster.quorum.controller_operations import CREATE_ACLS

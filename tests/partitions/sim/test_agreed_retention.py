@@ -1,7 +1,5 @@
 """A line that is missing from the brokers' files, or shorter in some, deletes nothing."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.feature_levels import AGREED_RETENTION, LEVEL_FEATURE

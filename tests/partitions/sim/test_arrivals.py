@@ -1,7 +1,5 @@
 """Retention counts from a record's arrival, if that is later than its timestamp."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.feature_levels import ARRIVALS, LEVEL_FEATURE

@@ -1,7 +1,5 @@
 """The controller balances the cluster by itself, on virtual time."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from metadata.cluster.quorum.controller_operations import ALTER_CONFIGS

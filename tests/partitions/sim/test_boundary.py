@@ -1,7 +1,5 @@
 """A bug in a request or a periodic task ends no broker. One in a log or an apply does."""
 
-from __future__ import annotations
-
 import pkgutil
 
 import pytest

@@ -1,7 +1,5 @@
 """Health names a link that keeps breaking, and no restart or single dropped connection."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import combinations
 

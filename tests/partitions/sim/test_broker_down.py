@@ -1,7 +1,5 @@
 """What is created while a broker is down, and what that broker may do when it returns."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """New replicas are filled at a limited rate, and a few at a time, on virtual time."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.testing import SimCluster

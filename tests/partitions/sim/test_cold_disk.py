@@ -1,7 +1,5 @@
 """Brokers whose data is not in memory: no event loop waits, and no replica goes offline."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

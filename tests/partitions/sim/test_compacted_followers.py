@@ -1,7 +1,5 @@
 """Followers that need compacted entries get the leader's files, and serve the same records."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.replicas.replica import PartitionReplica

@@ -1,7 +1,5 @@
 """Compacted topics in a cluster: every broker compacts its replicas, and nobody misses a value."""
 
-from __future__ import annotations
-
 from partitions.broker.replicas.compaction import CompactedPartition
 from partitions.broker.replicas.replica import PartitionReplica
 from partitions.protocol.records import Record, build_batch, iter_records, split_batches

@@ -1,7 +1,5 @@
 """A backlog that is too large for one compaction is compacted by several, to the same result."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

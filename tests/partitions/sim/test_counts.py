@@ -4,8 +4,6 @@ These are counts and no times: `python -m bench.counts --brokers simulated --top
 and the functions that have the most. Lower a limit when its count has fallen.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from bench.counts import live, simulated

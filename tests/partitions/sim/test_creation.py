@@ -1,7 +1,5 @@
 """Admin requests to any broker, and what a client may rely on when a creation is answered."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

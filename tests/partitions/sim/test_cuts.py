@@ -1,7 +1,5 @@
 """Whole brokers on a network with cuts: who is told of which leader, and how soon it heals."""
 
-from __future__ import annotations
-
 from itertools import combinations
 
 import pytest

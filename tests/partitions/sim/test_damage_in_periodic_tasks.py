@@ -1,7 +1,5 @@
 """If a periodic task meets a fault of one partition's files, only that replica goes offline."""
 
-from __future__ import annotations
-
 import errno
 
 import pytest

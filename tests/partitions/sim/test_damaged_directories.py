@@ -1,7 +1,5 @@
 """A partition's directory that is removed, replaced or unreadable is that partition's affair."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 

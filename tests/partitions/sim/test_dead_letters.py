@@ -3,8 +3,6 @@
 The workload `share` of `quorate jepsen simulate` tests the rest under faults.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from jepsen.checkers.deliveries import REJECT

@@ -1,7 +1,5 @@
 """What tools that declare topics rely on."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings import ConfigSource

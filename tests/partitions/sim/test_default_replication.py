@@ -1,7 +1,5 @@
 """How many replicas a topic gets if nobody chooses."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings.brokers import DEFAULT_REPLICATION_FACTOR

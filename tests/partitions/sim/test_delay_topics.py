@@ -1,7 +1,5 @@
 """Delay topics on simulated brokers: never early, and exactly once."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from random import Random
 

@@ -1,7 +1,5 @@
 """A start without access to any one file or folder of a data directory loses nothing."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

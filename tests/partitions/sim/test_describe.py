@@ -1,7 +1,5 @@
 """Descriptions and elections on whole brokers: what is asked of one comes from whoever knows it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Of three replicas, the two followers write large batches past the page cache."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

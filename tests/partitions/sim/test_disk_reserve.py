@@ -1,7 +1,5 @@
 """Each writer stops at its part of the reserve, and what frees space may use it."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 
 import pytest

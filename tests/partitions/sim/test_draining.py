@@ -1,7 +1,5 @@
 """A broker that drains gives away all it leads, evenly, to brokers that stay."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

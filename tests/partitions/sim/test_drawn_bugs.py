@@ -1,8 +1,6 @@
 """Coordinators raise at drawn lines, while the suite's checkers watch offsets, transactions and
 queues. No broker may end, nothing may be lost, and everything works again afterwards."""
 
-from __future__ import annotations
-
 import sys
 from itertools import pairwise
 from traceback import walk_stack

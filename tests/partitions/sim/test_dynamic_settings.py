@@ -1,7 +1,5 @@
 """A change of settings reaches every broker, takes effect at once, and outlives a restart."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings import TOPIC_CONFIGS

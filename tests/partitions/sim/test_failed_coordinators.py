@@ -1,8 +1,6 @@
 """A coordinator's bug costs its partition for a while. What is not the coordinator's alone ends the
 broker. `test_drawn_bugs.py` raises at random places."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

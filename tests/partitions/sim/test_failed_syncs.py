@@ -1,7 +1,5 @@
 """A sync fails, the broker restarts on the same page cache, and the power fails later."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 from random import Random

@@ -1,7 +1,5 @@
 """Brokers of a cluster whose feature level is raised, on virtual time."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.feature_levels import LARGE_DATA, LEVEL_FEATURE

@@ -1,7 +1,5 @@
 """Brokers with many more partitions than descriptors."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.testing import SimCluster

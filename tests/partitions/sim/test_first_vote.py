@@ -1,7 +1,5 @@
 """A process delays its first vote until it would have heard of a clone, and no longer."""
 
-from __future__ import annotations
-
 from itertools import combinations
 from random import Random
 

@@ -1,7 +1,5 @@
 """What leaders and followers know of each other, for consumers that read from followers."""
 
-from __future__ import annotations
-
 from partitions.broker.replicas.replica import PartitionReplica
 from tests.partitions.sim.topic_kit import (
     BATCHES,

@@ -1,7 +1,5 @@
 """What simulations found once, as small tests."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

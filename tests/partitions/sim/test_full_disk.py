@@ -1,7 +1,5 @@
 """Disks that are full for a while: a topic is created meanwhile, and brokers serve again."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 from unittest.mock import patch

@@ -1,7 +1,5 @@
 """Whole brokers on links that producers keep full, on virtual time."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

@@ -1,7 +1,5 @@
 """Batches without records: a Fetch reaches the record behind them, and waits at the log's end."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import NamedTuple
 

@@ -2,8 +2,6 @@
 thousands of them pauses the event loop. `make guards` runs this on the compiled modules too,
 where every nested function is a cycle."""
 
-from __future__ import annotations
-
 import gc
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Health warns if brokers disagree on where the groups of users come from."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.ops.group_sources import ANSWER_US, LOOK_US, of_sources

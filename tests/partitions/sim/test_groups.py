@@ -1,7 +1,5 @@
 """Consumer groups in simulation: moments that random faults hit too rarely."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Groups on full disks, and deletions under open transactions, in the swarm's stories."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen.mutants import MUTANTS

@@ -1,7 +1,5 @@
 """Work that grows with the brokers or the partitions grows no faster than they do."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """A peer may have both of its connections, and send on them, while this broker has only one."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

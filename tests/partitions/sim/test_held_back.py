@@ -1,7 +1,5 @@
 """Brokers whose checkpoints are slower than their producer."""
 
-from __future__ import annotations
-
 from partitions.protocol.health_causes import HealthCause
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.stories import US, within

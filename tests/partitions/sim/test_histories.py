@@ -1,7 +1,5 @@
 """Restores from snapshots of different moments, and clones, never mix two histories."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Elections that cannot be won do not delay the others, and are held when they can be."""
 
-from __future__ import annotations
-
 from raftlog.engine import campaigns
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.stories import US, assert_catches, wait, within

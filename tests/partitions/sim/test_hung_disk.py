@@ -1,7 +1,5 @@
 """A sync that does not return counts from its start."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

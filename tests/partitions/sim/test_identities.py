@@ -1,7 +1,5 @@
 """A stale copy of a directory counts as a lost disk, and of two brokers the first one stays."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Topics that are filled with another log's batches, on simulated brokers."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """`min.insync.replicas` of all three, and one that is connected but takes no records."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any

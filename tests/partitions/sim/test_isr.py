@@ -1,7 +1,5 @@
 """`isr` has Kafka's meaning, in the responses of every broker."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen.simulated.mistakes import until

@@ -1,7 +1,5 @@
 """A broker's event loop waits neither for Raft's reads, nor for removals, nor for the disk."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,8 +1,6 @@
 """Five brokers are cut into three and two. A client that asks only one broker finds the leaders and
 coordinators on the other side."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.protocol import wire

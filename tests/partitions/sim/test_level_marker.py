@@ -1,7 +1,5 @@
 """A directory is marked, durably, before anything of a feature level is written to it."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """A broker whose write-ahead log was taken away must not vote as if it were new."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.testing.cluster import SimCluster

@@ -1,7 +1,5 @@
 """What a batch and a transaction cost in messages between brokers."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Coroutine
 from typing import Any

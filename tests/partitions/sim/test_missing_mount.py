@@ -1,7 +1,5 @@
 """A broker without the disk of its partitions puts nothing below the mount point."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.replicas.mount import OUTER_MARKER

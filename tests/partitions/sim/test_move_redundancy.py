@@ -1,7 +1,5 @@
 """A move keeps the old voters until their successors have the log."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.partitions.kit import batch_of

@@ -1,7 +1,5 @@
 """The verdict is worth something: brokers with a fault put in show that fault's anomaly."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen.mutants import MUTANTS

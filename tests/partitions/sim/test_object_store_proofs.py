@@ -1,7 +1,5 @@
 """Turning tiering on, with brokers that do and do not share their object store."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings.tiering import ENABLE, URL

@@ -1,7 +1,5 @@
 """Whole brokers of which only some vote in the metadata quorum, on virtual time."""
 
-from __future__ import annotations
-
 from partitions.testing import SimCluster
 from partitions.testing.client import SimClient
 from raftlog.types import METADATA_GROUP

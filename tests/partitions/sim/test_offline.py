@@ -1,7 +1,5 @@
 """A partition's copy that cannot be trusted goes offline; its broker and the others go on."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

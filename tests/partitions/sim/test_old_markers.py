@@ -1,7 +1,5 @@
 """Transactions keep their outcomes on a replica that was away while their markers were dropped."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.kafka import TopicPartition, offsets

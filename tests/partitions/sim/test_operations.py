@@ -1,7 +1,5 @@
 """What operators are told of simulated brokers: facts of /readyz, rows and their bounds."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.assembly.operations import facts_of, sources_of

@@ -1,7 +1,5 @@
 """Where a broker looks for the others, and which addresses in its settings are outdated."""
 
-from __future__ import annotations
-
 from random import Random
 from types import SimpleNamespace
 

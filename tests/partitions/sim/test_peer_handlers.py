@@ -1,7 +1,5 @@
 """The operations that a broker serves to its peers."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from metadata.rpc import Rpc

@@ -1,7 +1,5 @@
 """What retention deletes of a queue whose messages are older than a week."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

@@ -1,7 +1,5 @@
 """Quotas that the controller counts for all brokers, and quotas that every broker learns of."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from partitions.protocol import wire

@@ -1,7 +1,5 @@
 """Partitions move to other brokers, on virtual time."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.testing import SimCluster

@@ -1,7 +1,5 @@
 """Reassignments with brokers that are cut off, killed, outdated, draining or removed."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

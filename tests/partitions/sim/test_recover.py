@@ -1,7 +1,5 @@
 """A lost majority: one copy goes on by force, the lost ones stay out, and that can be seen."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """What transactional producers must not do, with Kafka's error for each."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 import pytest

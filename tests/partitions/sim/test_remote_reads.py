@@ -1,7 +1,5 @@
 """Whole brokers whose old records are only in the store. The test does the uploads itself."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen.simulated.client import PARTITIONS, TOPIC

@@ -1,7 +1,5 @@
 """A partition is rewound, and those who hold its offsets, epochs or marks are not."""
 
-from __future__ import annotations
-
 from functools import partial
 from random import Random
 

@@ -1,7 +1,5 @@
 """Topics that refuse records without a schema of their subject, on simulated brokers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """The scrub finds rot in data that nobody reads; indexes are rebuilt; catalogs are completed."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.feature_levels import LARGE_DATA, LEVEL_FEATURE

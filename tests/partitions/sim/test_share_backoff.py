@@ -1,7 +1,5 @@
 """The backoff of a share group in a cluster: waiting fetches, new members and new leaders."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

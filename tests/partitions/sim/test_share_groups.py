@@ -1,7 +1,5 @@
 """Share groups in a new cluster, and on a broker whose image is behind."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

@@ -1,8 +1,6 @@
 """Groups that start at the end miss no later record, while partitions are added, weeks pass and
 coordinators fail."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 

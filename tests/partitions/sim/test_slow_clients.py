@@ -1,7 +1,5 @@
 """A crowd of slow or stalled clients does not slow a fast one, and is served or closed."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

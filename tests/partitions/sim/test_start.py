@@ -1,7 +1,5 @@
 """What a start of a broker does to its partitions, and what it costs for each."""
 
-from __future__ import annotations
-
 import cProfile
 from collections import Counter
 from pathlib import Path

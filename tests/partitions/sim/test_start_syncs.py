@@ -1,7 +1,5 @@
 """How many syncs a replica costs after its broker's start."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from partitions.broker.storage import time_check

@@ -1,7 +1,5 @@
 """Whole brokers that are short of CPU time, and hundreds of partitions that are written to."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

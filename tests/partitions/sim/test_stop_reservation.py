@@ -1,7 +1,5 @@
 """Of the containers that ask whether they may stop, one at a time is told so."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """A broker that has shut down in order is unlisted at once, long before it is fenced."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.kafka import ClientError, CoordinatorDestination, KeyType, transactions

@@ -1,7 +1,5 @@
 """The embedded store on the brokers' own engine and disks, beside partitions."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The forced recovery of the brokers' store, while the metadata quorum is intact."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """The brokers' store keeps the reserve of the disk."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen.simulated import store

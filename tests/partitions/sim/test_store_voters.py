@@ -1,7 +1,5 @@
 """The brokers' store follows the voters of the metadata quorum, and is never created twice."""
 
-from __future__ import annotations
-
 from copy import copy
 from random import Random
 

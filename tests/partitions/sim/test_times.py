@@ -1,7 +1,5 @@
 """Producers with every habit of timestamps: what is kept, and when they are forgotten."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -4,8 +4,6 @@ With version 1, all transactions of a producer have the same epoch, so their coo
 late request by its connection. With version 2 (KIP-890), the epoch shows it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Coroutine
 from typing import Any

@@ -1,7 +1,5 @@
 """The voters of the metadata quorum change while the cluster serves."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.quorum import client as registering

@@ -1,7 +1,5 @@
 """A consumer without a session costs little for its partitions that have no news."""
 
-from __future__ import annotations
-
 import pytest
 
 from bench.counts.tally import CALLS, Tally

@@ -1,7 +1,5 @@
 """A directory that was wiped and formatted under its old id is refused by who met it before."""
 
-from __future__ import annotations
-
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import check_copies, settle
 from raftlog.disk.properties import read_properties, write_properties

@@ -1,7 +1,5 @@
 """A simulated cluster with a filled topic: damage its files, and ask single brokers about it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from partitions.testing import SimCluster

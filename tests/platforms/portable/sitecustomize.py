@@ -3,8 +3,6 @@
 Syncs are noted in the file that $SYNCS names.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

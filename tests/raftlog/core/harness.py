@@ -5,8 +5,6 @@ one leader per term, committed entries never change, no ack or vote before it is
 vote per term and replica across restarts, offsets dense (MemoryLog asserts that).
 """
 
-from __future__ import annotations
-
 import random
 from collections import deque
 from collections.abc import Callable, Iterable

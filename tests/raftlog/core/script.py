@@ -5,8 +5,6 @@ line. `#` starts a comment. QUORATE_REWRITE=1 rewrites expectations with what ha
 the difference before you keep it. The commands are the `do_` methods below.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Single steps that only matter on bad days; each was written against a mutant that survived."""
 
-from __future__ import annotations
-
 import pytest
 
 from raftlog.core import Node, ProgressState

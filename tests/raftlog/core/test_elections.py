@@ -1,7 +1,5 @@
 """Who campaigns when, and how often it asks."""
 
-from __future__ import annotations
-
 import pytest
 
 from raftlog.messages import VoteReply, VoteRequest

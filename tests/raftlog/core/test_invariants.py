@@ -1,7 +1,5 @@
 """A broken state ends the process, and no message of a peer breaks the state."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from operator import attrgetter

@@ -1,7 +1,5 @@
 """Reads by lease (dissertation, 6.4.1): what a lease relies on must outlive everything but time."""
 
-from __future__ import annotations
-
 import pytest
 
 from raftlog.messages import VoteReply, VoteRequest

@@ -1,7 +1,5 @@
 """The log's view against a plain list, and the small vocabularies of the core."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

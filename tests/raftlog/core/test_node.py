@@ -1,7 +1,5 @@
 """What a host relies on besides safety: bounds, refusals, flow control, terms, restart."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

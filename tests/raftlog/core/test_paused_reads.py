@@ -1,7 +1,5 @@
 """A read that would wait for the disk pauses only the work that needs it."""
 
-from __future__ import annotations
-
 from raftlog.errors import WouldBlock
 from raftlog.messages import AppendReply, AppendRequest, Heartbeat, HeartbeatReply
 from raftlog.types import Role

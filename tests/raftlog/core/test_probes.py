@@ -1,7 +1,5 @@
 """A probe whose answer is overdue is asked for, and only sent again if it was lost."""
 
-from __future__ import annotations
-
 import pytest
 
 from raftlog.core import ProgressState

@@ -3,8 +3,6 @@
 They use what TCP gives: FIFO links, no duplicates, no reordering; links may be slow or cut.
 """
 
-from __future__ import annotations
-
 from raftlog.messages import AppendReply, AppendRequest, SnapshotChunk
 from raftlog.types import Role
 

@@ -1,7 +1,5 @@
 """Quorum arithmetic against a second, deliberately dumb implementation."""
 
-from __future__ import annotations
-
 from itertools import combinations
 
 from hypothesis import given

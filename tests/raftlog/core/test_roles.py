@@ -1,7 +1,5 @@
 """The table of role changes: complete, true to what the core does, and what the docs show."""
 
-from __future__ import annotations
-
 import re
 from itertools import product
 from pathlib import Path

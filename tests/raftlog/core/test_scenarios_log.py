@@ -5,8 +5,6 @@ One named test each, numbered as in the project's list.
 Each test says where it was found. What concerns disks and several processes is tested there.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from raftlog.errors import Diverged, NotLeader, PeerFault

@@ -4,8 +4,6 @@ One named test each, numbered as in the project's list. Step by step: transcript
 18 to 21.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from raftlog.core import encode_configuration

@@ -1,7 +1,5 @@
 """Covered groups: who may sleep, what wakes them, and what is never slept over."""
 
-from __future__ import annotations
-
 from raftlog.messages import Heartbeat, HeartbeatReply, VoteRequest
 from raftlog.types import Configuration, EntryKind, Role
 

@@ -1,7 +1,5 @@
 """Learners are filled at a limited rate; voters, heartbeats and commits never wait for it."""
 
-from __future__ import annotations
-
 import pytest
 
 from raftlog.core import UNLIMITED, ReplicationThrottle

@@ -1,7 +1,5 @@
 """Runs every transcript: tests/raftlog/core/transcripts/*.txt."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

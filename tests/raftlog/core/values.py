@@ -1,7 +1,5 @@
 """Short ways to write replicas and entries."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from raftlog.types import Entry, EntryKind, ReplicaId

@@ -5,8 +5,6 @@ crash exactly one of these must come back: that of the last group commit recover
 before the last one reported durable.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace

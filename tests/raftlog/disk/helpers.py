@@ -1,7 +1,5 @@
 """Small pieces that several disk tests share."""
 
-from __future__ import annotations
-
 from random import Random
 
 from raftlog.testing.disk import VirtualDisk

@@ -1,7 +1,5 @@
 """Errors that are no damage name the path and the cure."""
 
-from __future__ import annotations
-
 import errno
 import os
 from types import SimpleNamespace

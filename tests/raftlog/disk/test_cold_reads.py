@@ -1,7 +1,5 @@
 """A SegmentLog's reads under `nowait`."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

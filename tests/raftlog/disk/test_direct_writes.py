@@ -1,7 +1,5 @@
 """Direct writes give a real file the same bytes as ordinary ones, whatever the system allows."""
 
-from __future__ import annotations
-
 import errno
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The operating system's file system and the virtual one answer alike."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from random import Random

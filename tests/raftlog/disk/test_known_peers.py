@@ -1,7 +1,5 @@
 """Who was met is known for ever, and a power loss leaves the file as it was or as it is."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

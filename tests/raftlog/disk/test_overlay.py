@@ -1,7 +1,5 @@
 """The overlay: like the file system itself, and nothing of it reaches the disk."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from random import Random
 from types import SimpleNamespace

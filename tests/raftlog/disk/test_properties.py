@@ -1,7 +1,5 @@
 """meta.properties and the directory lock."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """SegmentLog against a plain list, at every checkpoint and cut; hostile bytes in its files."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 

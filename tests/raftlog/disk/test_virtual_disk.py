@@ -1,7 +1,5 @@
 """The virtual disk loses what a disk may lose, keeps what it must, and does so repeatably."""
 
-from __future__ import annotations
-
 import errno
 from random import Random
 

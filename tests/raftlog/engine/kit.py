@@ -1,7 +1,5 @@
 """Write to the engines of a `Rig`, and check that all have what was acknowledged."""
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import count
 

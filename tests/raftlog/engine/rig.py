@@ -1,7 +1,5 @@
 """Engines of several nodes in one thread: virtual time, disks and connections, the real WAL."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 

@@ -1,7 +1,5 @@
 """Many groups whose follower has no connection: they hibernate, and miss nothing by that."""
 
-from __future__ import annotations
-
 import pytest
 
 from raftlog.core import heartbeats

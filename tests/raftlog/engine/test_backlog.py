@@ -1,7 +1,5 @@
 """What a follower that is away lacks is on the leader's disk, not in its memory."""
 
-from __future__ import annotations
-
 import gc
 
 from raftlog.disk.segment_log import TAIL_BYTES

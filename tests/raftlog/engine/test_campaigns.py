@@ -1,7 +1,5 @@
 """Who campaigns at once, and who waits."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

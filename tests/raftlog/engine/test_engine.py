@@ -1,7 +1,5 @@
 """Three engines on virtual disks with the real write-ahead log."""
 
-from __future__ import annotations
-
 import errno
 
 import pytest

@@ -1,7 +1,5 @@
 """Whatever fails inside an engine ends it, and with it the process: none stands still."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 from contextlib import suppress

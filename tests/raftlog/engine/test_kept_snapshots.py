@@ -1,7 +1,5 @@
 """Snapshots of a state in memory: when the log is cut for one, and how one is read and received."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Iterator
 from random import Random

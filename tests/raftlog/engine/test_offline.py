@@ -1,7 +1,5 @@
 """One group of an engine goes offline: what it does not do any more, and what goes on."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The table of a group's pauses. The simulations and the tests of cuts and snapshots walk it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

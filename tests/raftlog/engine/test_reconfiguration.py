@@ -1,7 +1,5 @@
 """Which step a leader takes towards the voters that are wanted."""
 
-from __future__ import annotations
-
 from itertools import combinations, product
 from types import SimpleNamespace
 from typing import Any, cast

@@ -1,7 +1,5 @@
 """The engine refuses what it cannot do, changes nothing by that, and goes on."""
 
-from __future__ import annotations
-
 import pytest
 from structlog.testing import capture_logs
 

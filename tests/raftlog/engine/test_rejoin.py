@@ -1,7 +1,5 @@
 """Idle groups when processes go: who restarts is taken in again, who is alone steps down."""
 
-from __future__ import annotations
-
 import pytest
 
 from raftlog.types import EntryKind, Role

@@ -1,7 +1,5 @@
 """Groups that go while something of theirs is under way, and waiters of overwritten entries."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

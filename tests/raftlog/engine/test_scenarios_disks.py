@@ -3,8 +3,6 @@
 Numbered as in the project's list; whole engines on the real write-ahead log and virtual disks.
 """
 
-from __future__ import annotations
-
 import errno
 
 import pytest

@@ -1,7 +1,5 @@
 """Commands and snapshots of the sizes at which the engine and its logs change their way."""
 
-from __future__ import annotations
-
 from functools import partial
 from hashlib import sha256
 from random import Random

@@ -1,7 +1,5 @@
 """Followers that need what the log no longer holds, through the engine and real logs."""
 
-from __future__ import annotations
-
 import pytest
 
 from raftlog.engine import snapshot_transfer

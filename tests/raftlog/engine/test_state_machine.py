@@ -1,7 +1,5 @@
 """What a replicated state machine is told, and what its service can wait for."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import cbor2

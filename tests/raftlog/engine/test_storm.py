@@ -1,7 +1,5 @@
 """Hundreds of groups on processes that are short of CPU time: elections must come to an end."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

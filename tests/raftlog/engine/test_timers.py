@@ -1,7 +1,5 @@
 """When groups are ticked: not because the loop is late."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Writers that are faster than the checkpoints."""
 
-from __future__ import annotations
-
 import errno
 from itertools import cycle, pairwise
 

@@ -1,7 +1,5 @@
 """Segments of the write-ahead log for which there is no space."""
 
-from __future__ import annotations
-
 import errno
 from collections import Counter
 from collections.abc import Sequence

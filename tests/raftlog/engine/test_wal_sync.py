@@ -1,7 +1,5 @@
 """WalSync: when a group commit is durable, and where its sync runs."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 from random import Random

@@ -1,7 +1,5 @@
 """A process without free descriptors goes on accepting when it has some again."""
 
-from __future__ import annotations
-
 import errno
 import socket
 from typing import Any

@@ -1,7 +1,5 @@
 """Outgoing connections: given up soon, and never because this process itself was late."""
 
-from __future__ import annotations
-
 import errno
 import socket
 import time

@@ -1,7 +1,5 @@
 """docs/examples/counter.py as a reader runs it: three nodes in one process, and as three."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from raftlog import free_ports

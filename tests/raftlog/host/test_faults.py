@@ -1,7 +1,5 @@
 """A periodic task on trio."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

@@ -1,7 +1,5 @@
 """When a process gives its heap back."""
 
-from __future__ import annotations
-
 import pytest
 
 from raftlog import system

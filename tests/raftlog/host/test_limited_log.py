@@ -1,7 +1,5 @@
 """Nobody fills the log with lines about himself, and what is left out is told."""
 
-from __future__ import annotations
-
 from structlog.testing import capture_logs
 
 from raftlog.host.limited_log import ADDRESS_LINES_MAX, LINES_MAX, Complaints

@@ -1,7 +1,5 @@
 """The pauses of an event loop are counted, and its waits for input are not."""
 
-from __future__ import annotations
-
 import time
 
 import trio

@@ -1,7 +1,5 @@
 """The peer port: two meshes find each other, and what strangers send costs one log line."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 import struct

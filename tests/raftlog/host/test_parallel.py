@@ -1,7 +1,5 @@
 """ParallelJobs: jobs run at the same time, and nothing returns before all have ended."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

@@ -1,7 +1,5 @@
 """Sockets that are readable at the same time share a pass."""
 
-from __future__ import annotations
-
 import select
 import socket
 import threading

@@ -1,7 +1,5 @@
 """TrioReactor: what a callback raises ends the reactor, and is no other task's affair."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable
 

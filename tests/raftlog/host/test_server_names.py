@@ -1,7 +1,5 @@
 """Which host names a renewed certificate has to keep."""
 
-from __future__ import annotations
-
 import ssl
 from unittest.mock import Mock
 

@@ -4,8 +4,6 @@ On a busy machine a process may stand still for longer than an election takes, a
 node leads. No test relies on a leadership to last, except where a node is alone.
 """
 
-from __future__ import annotations
-
 import errno
 import shutil
 from collections.abc import AsyncIterator, Callable

@@ -1,7 +1,5 @@
 """Stream: framing over a real socket pair, back-pressure in both directions."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """TLS below streams: what arrives, what is reported as sent, and whom the handshake refuses."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """The simulation convicts every broken Raft it is shown, by the right invariant, and soon."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen.mutants.replication import ack_before_sync

@@ -1,7 +1,5 @@
 """Options on the command line: what is said is what is read."""
 
-from __future__ import annotations
-
 import argparse
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Defects that seeds have found, each restated as the shortest schedule that shows it."""
 
-from __future__ import annotations
-
 from random import Random
 
 from raftlog.core.node import Node

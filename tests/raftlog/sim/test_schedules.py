@@ -1,7 +1,5 @@
 """Schedules: kept ones hold; recorded ones play as they ran; any part of one is a fair run."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from random import Random

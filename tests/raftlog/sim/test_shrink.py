@@ -1,7 +1,5 @@
 """A failing seed becomes a short schedule that breaks the same invariant, the same every time."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

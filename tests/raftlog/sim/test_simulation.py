@@ -1,7 +1,5 @@
 """The group survives whatever a seed can think of, and every run can be had again."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The peer wire: what is encoded comes back, and nothing but PeerFault answers damaged bytes."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

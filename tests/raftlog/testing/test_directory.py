@@ -1,7 +1,5 @@
 """The model of a directory: changes are durable in order, and lost from the end."""
 
-from __future__ import annotations
-
 import pytest
 
 from raftlog.ready import Ready, SnapshotInstall

@@ -1,7 +1,5 @@
 """The virtual network: delay, loss, duplication, cuts, partitions and healing."""
 
-from __future__ import annotations
-
 from random import Random
 
 from raftlog.testing.network import LinkQuality, VirtualNetwork

@@ -1,7 +1,5 @@
 """The referees on hand-made histories: each complaint, and the silence where all is well."""
 
-from __future__ import annotations
-
 import pytest
 
 from raftlog.messages import AppendReply, Heartbeat, VoteReply, VoteRequest

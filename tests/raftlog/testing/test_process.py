@@ -1,7 +1,5 @@
 """A simulated process that loses power in the middle of a pass."""
 
-from __future__ import annotations
-
 from raftlog.testing.disk import PowerCut
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.testing.simulation.process import SimProcess

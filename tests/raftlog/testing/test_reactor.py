@@ -1,7 +1,5 @@
 """Virtual time: order, cancellation, crashes, pauses, clocks and storage threads."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

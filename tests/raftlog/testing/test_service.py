@@ -1,7 +1,5 @@
 """State machines on the real engine in virtual time: what whoever embeds raftlog relies on."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Virtual connections: order, stalls, resets, refusals and the death of a peer."""
 
-from __future__ import annotations
-
 from random import Random
 
 from raftlog.testing.network import LinkQuality, VirtualNetwork

@@ -1,7 +1,5 @@
 """A tiny value of a threshold reaches all code that uses it."""
 
-from __future__ import annotations
-
 import ast
 from importlib import import_module
 

@@ -1,8 +1,6 @@
 """Control records of the write-ahead log travel with other group commits, and outlast its
 segments."""
 
-from __future__ import annotations
-
 from random import Random
 
 from raftlog.testing.disk import VirtualDisk

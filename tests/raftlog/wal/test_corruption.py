@@ -1,7 +1,5 @@
 """Damaged bytes: proven durable ones are refused, the unproven end is cut, never guessed."""
 
-from __future__ import annotations
-
 import pytest
 
 from raftlog.errors import CorruptLog

@@ -1,7 +1,5 @@
 """Crash at every file-system call of random workloads: what was reported durable is there."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Files cut, zeroed or removed by hand: refused where a proof is left, and never after a crash."""
 
-from __future__ import annotations
-
 from struct import Struct
 
 import pytest

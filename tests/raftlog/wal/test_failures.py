@@ -1,7 +1,5 @@
 """A disk that errs: what is final, and what is not."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from itertools import count
 from random import Random

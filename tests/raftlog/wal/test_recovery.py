@@ -1,7 +1,5 @@
 """Recovery interrupted, and the traps it has to avoid, one by one."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 

@@ -1,7 +1,5 @@
 """Which files are the log when recovery itself was interrupted, more than once."""
 
-from __future__ import annotations
-
 from raftlog.wal.format import WalSegmentHeader
 from raftlog.wal.recovery import _in_force
 

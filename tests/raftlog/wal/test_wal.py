@@ -1,7 +1,5 @@
 """Wal: what comes back, what is refused, what recycling needs."""
 
-from __future__ import annotations
-
 import errno
 from random import Random
 

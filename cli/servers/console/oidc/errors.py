@@ -1,7 +1,5 @@
 """The failures of single sign-on. Their messages are for the user, and never contain a token."""
 
-from __future__ import annotations
-
 
 class SignOnFailed(Exception):
     """The identity provider has refused a request, or its response cannot be accepted."""

@@ -1,7 +1,5 @@
 """Logs users in through the identity provider, and keeps checking their logins."""
 
-from __future__ import annotations
-
 import hmac
 import secrets
 from collections import deque

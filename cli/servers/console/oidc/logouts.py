@@ -1,7 +1,5 @@
 """Remembers ID tokens between a logout from the console and that from the identity provider."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 HINT_S: Final = 3600.0

@@ -4,8 +4,6 @@ Authlib builds the requests, and validates the ID token's claims. They are sent 
 brokers fetch keys: without redirects, and with limits on size and time.
 """
 
-from __future__ import annotations
-
 import math
 import re
 import sys

@@ -1,7 +1,5 @@
 """The options of single sign-on."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Holds the tokens of one browser session, and refreshes them."""
 
-from __future__ import annotations
-
 import threading
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final

@@ -3,8 +3,6 @@
 The module does no I/O, so that it can run in a thread.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator
 from itertools import islice

@@ -1,7 +1,5 @@
 """Encode the progress of a record search as a string that fits into a URL."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import zlib

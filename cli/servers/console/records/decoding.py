@@ -1,7 +1,5 @@
 """Turns a key or a value into text for a page."""
 
-from __future__ import annotations
-
 import codecs
 import re
 from itertools import accumulate

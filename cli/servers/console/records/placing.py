@@ -4,8 +4,6 @@ Producers differ in their default partitioner, and a tombstone in the wrong part
 nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final, NamedTuple
 

@@ -10,8 +10,6 @@ fetched. The window is halved if the response ends before that position, and gro
 bytes, as in the gaps that compaction leaves.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Awaitable, Callable, Mapping
 from math import inf

@@ -1,7 +1,5 @@
 """Decode and encode keys and values with the schema registry, authenticated as the page's user."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Produce records from the console."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from partitions.clients.kafka import Client, TopicPartition, records

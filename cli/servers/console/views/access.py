@@ -1,7 +1,5 @@
 """Views that list and change SCRAM users, ACLs and quotas."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import IntEnum
 from functools import partial

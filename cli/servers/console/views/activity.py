@@ -1,7 +1,5 @@
 """Views of work in progress: open transactions and partition reassignments."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 from weakref import WeakKeyDictionary

@@ -1,7 +1,5 @@
 """Views of one broker: its state and plots, its replicas, and its settings."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Views of the cluster's clients, and of one topic's."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The consensus page shows each Raft group with its leader and its replicas on the brokers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass

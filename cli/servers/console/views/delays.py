@@ -3,8 +3,6 @@
 A delay topic holds each record until it is due, and then delivers it to its target topic.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Sequence

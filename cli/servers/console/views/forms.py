@@ -1,7 +1,5 @@
 """Parsing of form fields and filtering of lists, for several of the console's pages."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Views that show, reset and delete consumer, share and streams groups."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

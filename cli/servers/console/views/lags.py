@@ -1,7 +1,5 @@
 """Fetch groups and their lag, for the pages that list groups."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """The console's home page shows the cluster's health, its brokers and plots."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 

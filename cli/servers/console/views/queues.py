@@ -1,7 +1,5 @@
 """Views that show the waiting and locked messages of queues, and replay their dead letters."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 from weakref import WeakKeyDictionary

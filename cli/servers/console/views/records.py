@@ -1,7 +1,5 @@
 """Views that search a topic, tail it live, show single records, and download records."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import aclosing
 from functools import partial

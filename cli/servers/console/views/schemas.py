@@ -1,7 +1,5 @@
 """Views that browse the schema registry, compare versions, and check and register new ones."""
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """The view that produces a record, by default encoded and partitioned like the topic's others."""
 
-from __future__ import annotations
-
 import base64
 import random
 import re

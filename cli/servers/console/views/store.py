@@ -5,8 +5,6 @@ shared secret for the store, and the console has none. Keys are arbitrary bytes,
 `spelled` escapes them for pages and URLs.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable, Hashable
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """The routes of all the console's pages and actions, in one list."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from cli.servers.console.views import (

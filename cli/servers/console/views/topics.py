@@ -1,7 +1,5 @@
 """Views that list, create, change and delete topics, and show their partitions and settings."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from functools import partial

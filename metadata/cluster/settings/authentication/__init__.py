@@ -8,8 +8,6 @@ The settings themselves are defined in `metadata.cluster.settings.security`.
 - `java_regex` translates the Java regular expressions in those mappings.
 """
 
-from __future__ import annotations
-
 from metadata.cluster.settings.authentication.jaas import (
     KERBEROS_MODULE,
     PLAIN_MODULE,

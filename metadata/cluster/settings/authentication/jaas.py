@@ -4,8 +4,6 @@ The syntax is that of Java's StreamTokenizer, as in Kafka, and of two options wi
 one counts. Besides, names and values such as `user_a@example.org` or `1234` need no quotes.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

@@ -5,8 +5,6 @@ in Java, `\\w`, `\\p{Alpha}` and `(?i)` only know ASCII, and `[[:alpha:]]` is a 
 characters. What has no translation is refused.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from contextlib import suppress

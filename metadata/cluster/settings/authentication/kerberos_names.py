@@ -9,8 +9,6 @@ DEFAULT, the first part of principals of the broker's own realm, or has the form
 This is for principals of 2 parts, and makes `host/a@EXAMPLE.ORG` the user `host.a`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Checks that each SASL mechanism of a listener has the settings that it needs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 

@@ -13,8 +13,6 @@ settings also limit their values: `group.consumer.min.session.timeout.ms` and
 - `dead_letter_owner` has the format of `errors.deadletterqueue.owner`.
 """
 
-from __future__ import annotations
-
 from metadata.cluster.settings.groups.definitions import GROUPS, OF_ONE_GROUP
 
 __all__ = ["GROUPS", "OF_ONE_GROUP"]

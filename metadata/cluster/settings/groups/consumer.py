@@ -1,7 +1,5 @@
 """Settings of consumer groups, and of the topic that stores the state of all groups."""
 
-from __future__ import annotations
-
 from metadata.cluster.settings.definition import (
     INT32,
     ConfigDef,

@@ -1,7 +1,5 @@
 """The client that has set up a share group's dead letters, as it is stored in a setting."""
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 from urllib.parse import unquote

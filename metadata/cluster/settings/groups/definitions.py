@@ -1,8 +1,6 @@
 """Combines the settings of consumer, share and streams groups into two tables: the broker-level
 settings, and those that can be set for an individual group."""
 
-from __future__ import annotations
-
 from metadata.cluster.settings.definition import ConfigDef
 from metadata.cluster.settings.groups import consumer, share, streams
 

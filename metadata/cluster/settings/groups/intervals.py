@@ -1,7 +1,5 @@
 """The minimum time between two assignments of a group whose partitions the broker assigns."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from metadata.cluster.settings.definition import ConfigDef, Scope, int32

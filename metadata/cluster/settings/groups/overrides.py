@@ -1,8 +1,6 @@
 """Derives the settings that can be set for an individual group, such as
 `consumer.session.timeout.ms`, from the broker-level settings that they override."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ Some broker-level settings can be overridden for an individual share group, unde
 with `share.`.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 from metadata.cluster.settings.definition import (

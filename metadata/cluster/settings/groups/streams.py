@@ -1,7 +1,5 @@
 """Settings of streams groups (KIP-1071)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from metadata.cluster.settings.definition import INT32, ConfigDef, Scope, int32

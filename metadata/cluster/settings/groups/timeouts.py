@@ -1,7 +1,5 @@
 """Session timeouts and heartbeat intervals of groups whose partitions the broker assigns."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from metadata.cluster.settings.definition import ConfigDef, int32

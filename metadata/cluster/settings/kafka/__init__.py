@@ -9,8 +9,6 @@ the environment.
 - `variables` reads the `KAFKA_*` variables of Kafka's container images.
 """
 
-from __future__ import annotations
-
 from metadata.cluster.settings.kafka.result import Translation
 from metadata.cluster.settings.kafka.translation import translate
 

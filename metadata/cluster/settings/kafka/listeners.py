@@ -6,8 +6,6 @@ controller listener. In quorate, both kinds of traffic use the peer listener. It
 controller listener's address, and must be at least as secure as the more secure of Kafka's two.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

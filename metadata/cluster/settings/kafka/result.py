@@ -1,7 +1,5 @@
 """Holds the result of translating a Kafka broker's settings: those used, ignored and refused."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 

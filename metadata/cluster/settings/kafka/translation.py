@@ -1,7 +1,5 @@
 """Decides for each of Kafka's settings whether it is used, ignored or refused."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from types import MappingProxyType

@@ -4,8 +4,6 @@ Most are a setting's name after `KAFKA_`, or after Bitnami's `KAFKA_CFG_`. The o
 scripts of these images: the cluster's id, users, and files with keys and passwords.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Callable, Mapping

@@ -9,8 +9,6 @@ redirect the credentials to another server.
 settings are in `metadata.cluster.decisions.tiering`.
 """
 
-from __future__ import annotations
-
 from metadata.cluster.settings.tiering.definitions import (
     AS_RETENTION,
     ENABLE,

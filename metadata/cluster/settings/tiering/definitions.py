@@ -1,7 +1,5 @@
 """The names, defaults and bounds of the settings of tiered storage."""
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 

@@ -4,8 +4,6 @@ Neither may hold credentials, because clients can read both settings. Errors nev
 value, which may contain a secret.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 from urllib.parse import unquote

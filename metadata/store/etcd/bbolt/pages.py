@@ -12,8 +12,6 @@ continue it without a head. All integers are little-endian.
   inline, and its single leaf page follows.
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import Final
 

@@ -4,8 +4,6 @@ Every page is read at most once, and no byte belongs to two pairs. So whatever a
 and memory are bounded by its size.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from struct import Struct
 from typing import Final

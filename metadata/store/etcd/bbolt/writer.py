@@ -5,8 +5,6 @@ traversed twice, and the first traversal only counts pages. A page is written af
 the root comes last, and only one path through a tree is in memory at a time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sized
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Formats the responses and errors of a call through the JSON gateway."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from http import HTTPStatus

@@ -4,8 +4,6 @@ Requests are answered in order: the next one is read once the previous one has i
 new pass of the event loop. So a client that sends many at once does not hold up others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final, NamedTuple
 from urllib.parse import parse_qs

@@ -7,8 +7,6 @@ names may be in camel case, and base64 may be URL-safe and unpadded. Unknown fie
 `google.protobuf.json_format` is not used: it accepts invalid base64, and is several times slower.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from binascii import a2b_base64, b2a_base64

@@ -3,8 +3,6 @@
 Output is collected, and written to the socket once per iteration of the event loop.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from http import HTTPStatus
 from typing import Any, Final

@@ -11,8 +11,6 @@ calls on one connection.
 - `frames` has the types, constants and layouts of frames.
 """
 
-from __future__ import annotations
-
 from metadata.store.etcd.grpc.connection import GrpcConnection
 
 __all__ = ["GrpcConnection"]

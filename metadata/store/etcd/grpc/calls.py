@@ -1,7 +1,5 @@
 """The gRPC calls of one connection: their requests, responses and trailers."""
 
-from __future__ import annotations
-
 import zlib
 from struct import Struct
 from typing import Any, Final

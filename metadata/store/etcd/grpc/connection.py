@@ -4,8 +4,6 @@ A client's error that ends the connection is an `Http2ProtocolError`, which beco
 that end one stream become RST_STREAM.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Final
 

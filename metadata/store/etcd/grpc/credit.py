@@ -6,8 +6,6 @@ client that sends a ping every few seconds may do so forever. Floods come in rea
 frames, so they use up the credit, and the connection is closed.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from metadata.store.etcd.grpc.frames import Http2ErrorCode, Http2ProtocolError

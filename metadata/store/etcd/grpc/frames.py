@@ -1,7 +1,5 @@
 """HTTP/2's frame types, flags and errors, and builders of frames (RFC 9113)."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 from struct import Struct
 from typing import Final

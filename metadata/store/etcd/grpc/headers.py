@@ -5,8 +5,6 @@ so its decoded result is cached by its bytes. Only the timeout differs from call
 cut out of the cache key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ Responses wait while the client's windows are used up, or while the kernel has a
 unaccepted output. Calls with waiting responses take turns, one frame each.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable
 from typing import Final, Protocol

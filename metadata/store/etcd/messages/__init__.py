@@ -5,8 +5,6 @@ pool of their own, because etcd's Python clients register messages of the same n
 default pool. A message's fields are in `RangeRequest.DESCRIPTOR.fields_by_name`, for example.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from metadata.store.etcd.messages.proto_files import read_messages

@@ -1,7 +1,5 @@
 """Reads the `.proto` files beside this one, and makes the classes of their messages."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -3,8 +3,6 @@
 Permissions on keys are checked later: by the services when they read, and when writes are applied.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial

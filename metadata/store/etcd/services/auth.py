@@ -1,7 +1,5 @@
 """etcd's service `Auth`: users, roles and authentication."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 from collections.abc import Callable
 from functools import partial

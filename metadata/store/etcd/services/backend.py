@@ -1,7 +1,5 @@
 """Writes, linearizable reads and response headers, for all of etcd's services."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final

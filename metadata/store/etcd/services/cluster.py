@@ -1,7 +1,5 @@
 """etcd's service `Cluster`, which lists and changes the members."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Answers `/health`, `/livez`, `/readyz` and gRPC's `Health` as etcd 3.6 does."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """etcd's service `KV`: reads, writes, transactions and compaction."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any

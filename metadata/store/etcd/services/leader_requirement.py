@@ -5,8 +5,6 @@ can leave a member that is cut off. As in etcd, a new call fails at once. An ope
 election, and a call with a single response is not interrupted.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from metadata.store.etcd.call import EtcdCall

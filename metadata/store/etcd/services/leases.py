@@ -1,7 +1,5 @@
 """etcd's service `Lease`, which grants, renews and revokes leases."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, Final

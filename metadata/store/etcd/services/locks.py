@@ -1,7 +1,5 @@
 """etcd's services `Lock` and `Election`."""
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Any
 

@@ -1,7 +1,5 @@
 """etcd's service `Maintenance`: status, alarms, hashes, snapshots and MoveLeader."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import islice

@@ -1,7 +1,5 @@
 """A member's HTTP pages /version and /metrics."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any

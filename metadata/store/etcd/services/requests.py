@@ -1,7 +1,5 @@
 """Converts `KV` requests to the store's operations, or raises Rejected."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 With `large`, a response is a `pieces.Large` that refers to the rows; otherwise it has copies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from operator import itemgetter
 from typing import Any

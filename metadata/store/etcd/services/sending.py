@@ -3,8 +3,6 @@
 Both transports send the size first, so a response is encoded twice: to count, and to send.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """All methods of etcd's API, with their paths in gRPC and in the JSON gateway."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -4,8 +4,6 @@ Each client writes a key, and waits until all older keys of that lock or electio
 `metadata.store.locks` has the rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """etcd's service `Watch`, in which one stream carries many watches."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Iterable, Iterator
 from functools import partial

@@ -5,8 +5,6 @@ the levels of loggers are changed by their own broker. A resource is changed com
 all, and the resources of one request are independent of each other.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Handles AlterReplicaLogDirs (34). A broker has one log directory, so nothing is ever moved."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from partitions.broker.api.admin.services import AdminServices

@@ -1,7 +1,5 @@
 """Handles ListClients, our own request behind `quorate client list`."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import repeat
 

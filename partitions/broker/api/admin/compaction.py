@@ -4,8 +4,6 @@ The time of the last CompactTopic is stored among the topic's settings, so that 
 reaches the replicas whose brokers are down.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from metadata.cluster.decisions import ConfigOperation

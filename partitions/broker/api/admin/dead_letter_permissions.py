@@ -5,8 +5,6 @@ the topics of the group, which only its coordinator knows. For the topics that i
 see `partitions.broker.api.framework.dead_letter_owners`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from metadata.cluster.records import ConfigResource, ConfigResourceType

@@ -9,8 +9,6 @@ broker. Any broker describes the defaults of all brokers (the resource without a
 metrics have no settings yet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 
 from metadata.cluster.decisions.topics import name_fault

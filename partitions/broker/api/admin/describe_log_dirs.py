@@ -6,8 +6,6 @@ a replica here is omitted, because the response has no error code for a partitio
 replica is shown with the size of its files, and with the offset lag -1 for unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from partitions.broker.api.admin.services import AdminServices

@@ -6,8 +6,6 @@ be read. Its offsets are indexes of Raft entries: the first entry has 1, and a l
 index of the last entry. `store_quorum` and `redundancy` serve further names of our own.
 """
 
-from __future__ import annotations
-
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.quorum.description import QuorumMember, QuorumView
 from partitions.broker.api.admin import redundancy, store_quorum

@@ -8,8 +8,6 @@ one by itself as soon as a majority of its replicas is up. Unclean elections are
 let a replica of a minority lead, which only an operator may decide, on a stopped broker.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Handles our own requests DescribeHealth (`cluster status`) and EndDrainWait (`broker drain`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Set
 
 from metadata.cluster.image import Topic

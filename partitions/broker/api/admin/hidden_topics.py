@@ -1,8 +1,6 @@
 """Hides the names of topics that a user may not describe, in the responses to quorate's own admin
 requests, such as the health report."""
 
-from __future__ import annotations
-
 from metadata.input.partition_names import HIDDEN, hidden_number
 from partitions.broker.api.admin.services import AdminServices
 from partitions.broker.api.framework.context import RequestContext

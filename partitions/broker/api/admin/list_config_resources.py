@@ -3,8 +3,6 @@
 Version 0 lists only subscriptions to client metrics, of which there are none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import IntEnum
 

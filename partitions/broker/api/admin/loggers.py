@@ -4,8 +4,6 @@ IncrementalAlterConfigs.
 The levels belong to this broker's process, and are not sent to the controller.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from metadata.cluster.decisions import ConfigOperation

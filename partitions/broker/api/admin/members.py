@@ -1,8 +1,6 @@
 """AddRaftVoter (80) and RemoveRaftVoter (81) change the voters of the metadata quorum, and
 UnregisterBroker (64) removes a stopped broker from the cluster."""
 
-from __future__ import annotations
-
 from metadata.cluster.quorum.controller_operations import ADD_VOTER, REMOVE_BROKER, REMOVE_VOTER
 from partitions.broker.api.admin.services import AdminServices
 from partitions.broker.api.framework.context import Answer, RequestContext

@@ -10,8 +10,6 @@ learn that the topic is a delay topic. If that takes longer, or the leader chang
 slip in. Such a record waits like any other, with its delay counted from its own timestamp.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Final
 

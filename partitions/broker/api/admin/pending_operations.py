@@ -4,8 +4,6 @@ A pending operation (formerly "wish") is long work such as decommissioning a bro
 `metadata.cluster.quorum.reconciler` carries out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Any

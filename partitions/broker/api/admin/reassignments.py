@@ -4,8 +4,6 @@ The controller records the new assignment, and the leader of the partition carri
 (`partitions.broker.replicas.reassignment`).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any

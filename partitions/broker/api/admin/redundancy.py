@@ -14,8 +14,6 @@ A topic that the user may not describe is called `(hidden)`.
 Apache Kafka and earlier releases answer both names with UNKNOWN_TOPIC_OR_PARTITION.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Defines what the handlers of the administration APIs may use of the broker."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 

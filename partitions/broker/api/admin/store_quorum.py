@@ -6,8 +6,6 @@ cannot reach, or whose replica is damaged, has no `last_fetch_timestamp`. A brok
 member of the store does not know the name.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from partitions.protocol.errors import ErrorCode

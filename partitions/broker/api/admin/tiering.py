@@ -6,8 +6,6 @@ for the object store. These two read only folder names and manifests (the lists 
 uploaded segments), and never another object.
 """
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from typing import Final

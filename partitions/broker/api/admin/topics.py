@@ -5,8 +5,6 @@ because some clients abort if one is missing or repeated. Invalid items (an unkn
 duplicate, a missing permission) are refused here, and only the others are forwarded.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from functools import partial

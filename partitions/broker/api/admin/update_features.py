@@ -4,8 +4,6 @@ Either all changes of a request are made, or none. The levels of Kafka's own fea
 the release, so they can only be "changed" to the level that they have.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from metadata.cluster.feature_levels import LEVEL_FEATURE

@@ -1,7 +1,5 @@
 """Handles DescribeGroupActivity, our own request for what may keep a group from advancing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice
 

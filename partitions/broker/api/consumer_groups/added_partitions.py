@@ -1,7 +1,5 @@
 """Finds where a group starts in the partitions that were added after it began to read a topic."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from functools import partial
 

@@ -5,8 +5,6 @@ Each broker answers for the groups that it coordinates, so a client that wants a
 brokers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Remembers which members of groups use which open connection, for DescribeGroupActivity."""
 
-from __future__ import annotations
-
 MEMBERS_MAX = 32
 """The limit for one connection. Most clients give each member its own."""
 

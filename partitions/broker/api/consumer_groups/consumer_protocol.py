@@ -4,8 +4,6 @@ partitions the broker assigns (KIP-848).
 These handlers validate and translate; `partitions.broker.coordinators.groups.consumer` decides.
 """
 
-from __future__ import annotations
-
 from metadata.cluster.image import MetadataImage
 from partitions.broker.api.consumer_groups.descriptions import Descriptions, with_names
 from partitions.broker.api.consumer_groups.heartbeats import (

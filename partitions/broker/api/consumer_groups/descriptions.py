@@ -1,7 +1,5 @@
 """Describes groups for operators, with one handler for consumer, share and streams groups."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import partial

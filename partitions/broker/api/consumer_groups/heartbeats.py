@@ -1,8 +1,6 @@
 """Holds the validation and the responses that the heartbeats of consumer, share and streams groups
 have in common."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Generic, TypeVar

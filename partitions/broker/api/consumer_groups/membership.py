@@ -4,8 +4,6 @@ of consumer groups.
 These handlers only translate; `partitions.broker.coordinators.groups` decides.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Generic, Self, TypeVar

@@ -1,7 +1,5 @@
 """Checks the topics and partitions that a request about a group's offsets names."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final, TypeVar
 

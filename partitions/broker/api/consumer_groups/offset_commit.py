@@ -6,8 +6,6 @@ transaction coordinator must know of them before they are written, so that it al
 transaction in this partition of `__consumer_offsets`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from partitions.broker.api.consumer_groups.offset_checks import PartitionResult, RequestedOffsets

@@ -5,8 +5,6 @@ OffsetFetch responds only after a majority has confirmed that this broker still 
 partition of `__consumer_offsets`, because a deposed coordinator would return stale offsets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import NamedTuple, TypeVar

@@ -1,7 +1,5 @@
 """Defines what the handlers of all kinds of groups may use of the broker."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 

@@ -1,8 +1,6 @@
 """Handles DescribeCommittedSequence, our own request with which an interrupted producer learns
 whether its last batch was committed."""
 
-from __future__ import annotations
-
 from partitions.broker.api.data.services import DataServices
 from partitions.broker.api.framework.context import Answer, RequestContext, guarded
 from partitions.broker.api.framework.gather import Gather

@@ -5,8 +5,6 @@ large batch is decompressed on a thread. A broker does that for one batch at a t
 its scan before the next begins, which bounds the memory.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

@@ -1,8 +1,6 @@
 """Applies the limits of a target topic to the delay topic that holds records for it until they are
 due. A record that the target would refuse on delivery is thus refused when it is produced."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import lru_cache

@@ -11,8 +11,6 @@ the batches that are not above the last sequence number that it has appended. Be
 feature level 9, a call has one batch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final

@@ -1,8 +1,6 @@
 """Handles DescribeProducers (61), which lists the idempotent producers that this broker's replicas
 remember."""
 
-from __future__ import annotations
-
 from metadata.cluster.decisions.topics import name_fault
 from partitions.broker.api.data.services import DataServices
 from partitions.broker.api.framework.context import RequestContext

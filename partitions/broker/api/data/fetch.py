@@ -9,8 +9,6 @@ several iterations (`fetch_plan`).
 A request with a broker's `replica_id` is refused, because replication has its own protocol.
 """
 
-from __future__ import annotations
-
 from partitions.broker.api.data import fetch_sessions
 from partitions.broker.api.data.fetch_plan import FetchPlan, Reading
 from partitions.broker.api.data.fetch_target import READ_COMMITTED

@@ -8,8 +8,6 @@ asks again, the gap's end does not end the long poll. It is still added to the r
 other clients ask again after they have dropped a response, or after a seek or a pause.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from enum import Enum, auto
 from typing import Final

@@ -15,8 +15,6 @@ watermark is below the consumer's offset responds without records, and one whose
 redirects the consumer to the leader.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial

@@ -6,8 +6,6 @@ error the client sends a full request, which opens a new session. A session is c
 partition is removed.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from metadata.cluster.decisions.topics import NAME_CHARACTERS_MAX

@@ -1,7 +1,5 @@
 """One requested partition of a Fetch. A fetch session keeps these objects between requests."""
 
-from __future__ import annotations
-
 from metadata.cluster.image import Topic
 from partitions.broker.api.framework.leadership import KAFKAS_FIRST_EPOCH, NO_EPOCH
 from partitions.broker.replicas.interface import Replica

@@ -1,7 +1,5 @@
 """The long poll of Fetch and ShareFetch, which waits for enough bytes, an error or the timeout."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sized
 from typing import Generic, Protocol, TypeVar
 

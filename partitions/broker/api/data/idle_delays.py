@@ -5,8 +5,6 @@ delivers it to the topic X. If somebody has created `delay.X` as an ordinary top
 never reach X.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from metadata.cluster.image import MetadataImage

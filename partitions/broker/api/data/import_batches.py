@@ -6,8 +6,6 @@ carried out only in part. The response reports how far the log is committed, and
 continues from there.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -5,8 +5,6 @@ leaders serve.
 Every client is treated as a consumer, and sees offsets up to the high watermark.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Iterator, Sequence
 from functools import partial

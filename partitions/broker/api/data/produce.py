@@ -20,8 +20,6 @@ leader is known. The client then continues there at once, instead of retrying he
 backoff.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

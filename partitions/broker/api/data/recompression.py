@@ -5,8 +5,6 @@ are limited, and large batches keep their producer's codec, which is safe becaus
 codecs. The records themselves are not decoded.
 """
 
-from __future__ import annotations
-
 import struct
 
 from metadata.cluster.settings import TopicConfig

@@ -7,8 +7,6 @@ With `log.record.validation=header`, records are only checked if the topic is co
 schemas or is a delay topic, or if the header's timestamps are unset or out of the topic's range.
 """
 
-from __future__ import annotations
-
 from metadata.cluster.settings import TopicConfig
 from metadata.cluster.settings.kinds import DELAY_TOPIC
 from partitions.broker.api.data.recompression import EXPANDED_BYTES_MAX

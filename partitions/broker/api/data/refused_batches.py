@@ -18,8 +18,6 @@ OUT_OF_ORDER_SEQUENCE_NUMBER. That error makes librdkafka start a new epoch and 
 has in flight, so batches with an unknown outcome would be written twice.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 
 from partitions.protocol.errors import ErrorCode

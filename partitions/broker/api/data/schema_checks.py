@@ -9,8 +9,6 @@ A cached schema is looked up again while it is in use, so that its deletion take
 lookup fails, cached schemas still pass, and unknown ones get a retriable error.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field

@@ -1,8 +1,6 @@
 """Defines what the handlers of Produce, Fetch and the other APIs for records may use of the
 broker."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from partitions.broker.api.data.deferred_batches import DeferredBatches

@@ -6,8 +6,6 @@ coordinator adds the partitions to the transaction. An older producer has added 
 coordinator verifies that.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 

@@ -18,8 +18,6 @@ change of the leader, the batch is refused once more.
 Old clients are never refused: see `SAFE_RETRY_VERSION`.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from typing import NamedTuple
 

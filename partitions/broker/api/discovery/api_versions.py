@@ -6,8 +6,6 @@ and `streams.version` show whether those kinds of groups are available. The clus
 level is `quorate.version`.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable
 from typing import NamedTuple

@@ -1,8 +1,6 @@
 """Handles DescribeCluster (60), which lists the brokers and the controller for administration
 tools."""
 
-from __future__ import annotations
-
 from metadata.cluster.image import MetadataImage
 from partitions.broker.api.discovery.metadata import broker_list, controller_node, reachable_brokers
 from partitions.broker.api.discovery.services import DiscoveryServices

@@ -4,8 +4,6 @@ It needs no permission on that topic. It is for whoever may see some group or tr
 has to know whether a list of those is complete.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from partitions.broker.api.discovery.services import DiscoveryServices

@@ -5,8 +5,6 @@ next one. Kafka's eligible leader replicas do not apply, because any replica tha
 has all acknowledged records. So both lists of them are empty.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from metadata.cluster.decisions.topics import name_fault

@@ -6,8 +6,6 @@ or `__share_group_state`. The first request creates that topic. A leader on the 
 network partition is guessed (`leader_guesses`).
 """
 
-from __future__ import annotations
-
 import re
 from functools import partial
 

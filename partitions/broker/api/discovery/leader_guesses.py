@@ -13,8 +13,6 @@ leader would refuse their fetches with it.
 A broker whose process is known to have exited is never guessed. Brokers do not act on guesses.
 """
 
-from __future__ import annotations
-
 from metadata.cluster.image import Partition
 from metadata.cluster.leaders import Leader
 from partitions.broker.api.discovery.services import DiscoveryServices

@@ -15,8 +15,6 @@ Encoded responses are cached until the image or the leaders change, because all 
 send the same requests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from hashlib import sha256
 from typing import Any, NamedTuple

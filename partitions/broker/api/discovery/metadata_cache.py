@@ -1,7 +1,5 @@
 """Caches encoded Metadata responses until the metadata or the leaders change."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
 
 from partitions.broker.api.framework.context import EncodedBody

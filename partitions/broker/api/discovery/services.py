@@ -1,7 +1,5 @@
 """Defines what Metadata, FindCoordinator and the other discovery handlers may use of the broker."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from partitions.broker.api.discovery.metadata_cache import MetadataCache

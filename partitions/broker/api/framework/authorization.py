@@ -1,7 +1,5 @@
 """Checks permissions. Every handler calls these checks before it accesses a resource."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Implements a memory budget that many client connections share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 ADDRESS_PARTS = 2

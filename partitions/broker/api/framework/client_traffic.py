@@ -10,8 +10,6 @@ host, then by user, and then all together. A busy client is among the first of e
 therefore keeps its own counters.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import Final, NamedTuple

@@ -7,8 +7,6 @@ KafkaError to refuse the whole request, and CloseConnection to close the connect
 that continues the request later must be wrapped in `guarded`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple, ParamSpec, TypeVar

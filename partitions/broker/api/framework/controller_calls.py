@@ -4,8 +4,6 @@ their results.
 Every change is recorded in the audit log, even if the client does not wait for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """Creates the internal topics of the coordinators, when a coordinator is first requested."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple

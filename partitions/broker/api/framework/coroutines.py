@@ -5,8 +5,6 @@ event loop, so no other request runs between the end of a wait and the next `awa
 `Task`, which starts over after an exception and would repeat the request's writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Coroutine
 
 from partitions.broker.api.framework.context import R, RequestContext, guarded

@@ -4,8 +4,6 @@ The controller stores that client as the owner. A partition's leader checks the 
 before each batch of copies, because the group's topics and the ACLs change.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import NamedTuple
 

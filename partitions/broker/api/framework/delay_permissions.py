@@ -1,7 +1,5 @@
 """Keeps a client from writing through a delay topic to a topic that it may not write to."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from metadata.cluster.decisions.delays import target_of

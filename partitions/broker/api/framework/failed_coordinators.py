@@ -3,8 +3,6 @@
 The coordinator's guard logs the traceback, but knows neither the request nor its client.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol, TypeVar
 

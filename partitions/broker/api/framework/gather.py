@@ -5,8 +5,6 @@ Each result overwrites its part. The response is sent after the last result or a
 the unfinished parts already have the right error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

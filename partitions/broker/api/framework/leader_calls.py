@@ -4,8 +4,6 @@ that is. Their arguments and replies have this form:
     operation  [topic id, *arguments]  ->  [error, message, *results]
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final

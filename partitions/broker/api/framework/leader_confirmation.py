@@ -10,8 +10,6 @@ because a broker is busy, and messages for hundreds of partitions in each reques
 late for good.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

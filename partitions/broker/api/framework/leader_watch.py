@@ -1,7 +1,5 @@
 """Lets a handler wait until the leader of any partition changes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from partitions.broker.api.framework.services import Partitions

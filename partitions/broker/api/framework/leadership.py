@@ -2,8 +2,6 @@
 error, such as NOT_LEADER_OR_FOLLOWER, if that replica may not serve it. Also looks up the leaders
 and addresses that responses report."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol, TypeVar

@@ -5,8 +5,6 @@ is therefore built and encoded in steps (`response_queue`). It has every id that
 first step to its last, in the state that the id had at one of these steps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from itertools import islice

@@ -4,8 +4,6 @@ The expressions are matched only against names that are known beforehand. So a c
 represented as the set of its characters within the alphabet of those names.
 """
 
-from __future__ import annotations
-
 import re
 import string
 import unicodedata

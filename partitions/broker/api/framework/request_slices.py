@@ -3,8 +3,6 @@
 An ordinary request fits into the first slice, and so is handled at once.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

@@ -5,8 +5,6 @@ groups, would take longer than an election timeout. Equal requests share a respo
 begun before they arrived: it might then lack a topic or a group that their client has just created.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Generator, Hashable
 from functools import partial

@@ -1,8 +1,6 @@
 """Defines what all API handlers get, and the interfaces through which they use the rest of the
 broker."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol

@@ -5,8 +5,6 @@ say what that needs (`ConfigDef.permissions`). Every path that takes such settin
 asks here, besides checking that the client may create or change the resource at all.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from metadata.cluster.acls import AclOperation

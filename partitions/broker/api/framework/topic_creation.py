@@ -1,8 +1,6 @@
 """Creates topics automatically when requests need them. Clients do not learn why a creation fails,
 so the reason is logged."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, Final

@@ -8,8 +8,6 @@ The library google-re2 is no substitute. It refuses expressions that Kafka accep
 `([a-z]{1,64}\.){1,20}`, and does not limit the time for compiling one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final, NamedTuple
 

@@ -5,8 +5,6 @@ authorizer all three return SECURITY_DISABLED, because ACLs that are not enforce
 misleading.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Any

@@ -7,8 +7,6 @@ token cannot carry an error, so the client of a failed authentication only sees 
 closed.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from partitions.broker.api.framework.context import (

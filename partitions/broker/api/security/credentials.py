@@ -6,8 +6,6 @@ verify an authentication are forwarded to the controller. Our own ExportScramCre
 ImportScramCredentials copy these keys between clusters.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 from metadata.cluster.quorum.controller_operations import ALTER_CREDENTIALS

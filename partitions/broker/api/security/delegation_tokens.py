@@ -1,8 +1,6 @@
 """Handles the APIs of delegation tokens (38 to 41) like a Kafka broker on which tokens are
 disabled."""
 
-from __future__ import annotations
-
 from typing import NoReturn
 
 from partitions.broker.api.framework.context import RequestContext

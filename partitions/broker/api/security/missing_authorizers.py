@@ -6,8 +6,6 @@ Such a broker stops as soon as its cluster has an ACL. So the first ACL is refus
 otherwise it would stop all brokers that a rolling restart has not given the authorizer yet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from functools import partial
 from typing import Final

@@ -1,8 +1,6 @@
 """Handles DescribeClientQuotas (48) and AlterClientQuotas (49). Changes are forwarded to the
 controller."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Final

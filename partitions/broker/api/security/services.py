@@ -1,8 +1,6 @@
 """Defines what the handlers of authentication, credentials, ACLs and quotas may use of the
 broker."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from partitions.broker.api.framework.controller_calls import ControllerCalls

@@ -1,8 +1,6 @@
 """Handles ShareAcknowledge (79), with which members of share groups accept, release or reject
 records, or renew their locks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 

@@ -1,8 +1,6 @@
 """Reassembles batches that were sent in parts, because they are too large for one call between
 brokers."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from functools import partial
 from typing import NamedTuple

@@ -10,8 +10,6 @@ The leader handles the batch like a producer's, but does not apply `max.message.
 is too large for one call is sent in parts, one after the other.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

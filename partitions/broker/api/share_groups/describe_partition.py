@@ -6,8 +6,6 @@ records are in flight. It only reads the group's stored state, and does not load
 because that would set the start offset of a group that has none yet.
 """
 
-from __future__ import annotations
-
 from partitions.broker.api.framework.context import Answer, RequestContext, guarded
 from partitions.broker.api.framework.gather import Gather
 from partitions.broker.api.share_groups.services import ShareServices

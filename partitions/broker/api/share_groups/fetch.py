@@ -7,8 +7,6 @@ regardless of `min_bytes`, or as soon as the acknowledgements are durable, becau
 waiting for that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -1,8 +1,6 @@
 """Handles ShareGroupHeartbeat (76) and ShareGroupDescribe (77), which deal with the members of
 share groups and their assignments."""
 
-from __future__ import annotations
-
 from metadata.cluster.image import MetadataImage
 from partitions.broker.api.consumer_groups.descriptions import Descriptions, with_names
 from partitions.broker.api.consumer_groups.heartbeats import (

@@ -6,8 +6,6 @@ changed only while the group has no members. To compute the lag, the partitions'
 for their high watermarks.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial

@@ -6,8 +6,6 @@ closed by the final epoch (-1) or with its connection. The records that the memb
 then released to the other members.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 

@@ -4,8 +4,6 @@ Our brokers have their own protocol for that. The requests are advertised anyway
 a broker without them for one older than Kafka 4.1.
 """
 
-from __future__ import annotations
-
 from typing import NoReturn
 
 from partitions.broker.api.framework.context import RequestContext

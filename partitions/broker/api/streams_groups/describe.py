@@ -1,8 +1,6 @@
 """Handles StreamsGroupDescribe (89), which shows operators the topology and members of streams
 groups, and refuses StreamsGroupTopologyDescriptionUpdate (93)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 

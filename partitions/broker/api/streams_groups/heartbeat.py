@@ -1,8 +1,6 @@
 """Handles StreamsGroupHeartbeat (88), with which members join streams groups and get their
 tasks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Creates the internal topics of streams applications: repartition topics and changelogs."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from metadata.cluster.image import MetadataImage

@@ -1,7 +1,5 @@
 """Defines what the handlers of streams groups may use of the broker."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from partitions.broker.api.consumer_groups.services import GroupServices

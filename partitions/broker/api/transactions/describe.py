@@ -1,8 +1,6 @@
 """Handles DescribeTransactions (65) and ListTransactions (66), for the transactional ids that this
 broker coordinates."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from partitions.broker.api.framework.context import Answer, RequestContext

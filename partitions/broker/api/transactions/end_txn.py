@@ -5,8 +5,6 @@ its markers: a restore from snapshots aborts a transaction in each partition tha
 If markers are still missing at the timeout, the response reports the decision.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from partitions.broker.api.framework.context import Answer, CloseConnection, RequestContext

@@ -1,8 +1,6 @@
 """Translates the error codes of transactional requests into older ones, for clients whose request
 version does not know the newer codes."""
 
-from __future__ import annotations
-
 from partitions.protocol.errors import ErrorCode
 
 OPEN = ErrorCode.COORDINATOR_NOT_AVAILABLE

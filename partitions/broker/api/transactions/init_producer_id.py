@@ -4,8 +4,6 @@ A producer with a transactional id gets them from its coordinator. That fences e
 with the same transactional id, and aborts their open transaction.
 """
 
-from __future__ import annotations
-
 from partitions.broker.api.framework.context import (
     Answer,
     CancellablePending,

@@ -1,8 +1,6 @@
 """Handles AddPartitionsToTxn (24) and AddOffsetsToTxn (25), which register the partitions that a
 transaction is going to write to."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Defines what the handlers of transactions may use of the broker."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from partitions.broker.api.framework.coordinator_topic import CoordinatorTopic

@@ -4,8 +4,6 @@ Our brokers have their own request for that (`coordinators.transactions.markers`
 this one to abort a hanging transaction, which no coordinator knows of.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from partitions.broker.api.framework.context import Answer, RequestContext, guarded

@@ -1,8 +1,6 @@
 """Manages the group coordinators of one broker, and answers the questions that partitions' leaders
 have about share groups."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from math import inf

@@ -5,8 +5,6 @@ written whenever a member leaves, and not again while the group is empty. So the
 record's timestamp, which compaction keeps.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from partitions.broker.coordinators.groups.assigned.records import KeyKind

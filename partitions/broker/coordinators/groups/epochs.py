@@ -4,8 +4,6 @@ It rises with each rebalance, and has 32 bits in records and responses. It also 
 it cannot simply wrap: it starts again when the group has no members, or has fenced them.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 FIRST_EPOCH: Final = 1

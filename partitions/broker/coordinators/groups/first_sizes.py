@@ -9,8 +9,6 @@ the topic, or when a member first asks for its offsets. It stays while the group
 topic or subscribes to it. Share groups keep that number in their own record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from struct import Struct
 from typing import Final

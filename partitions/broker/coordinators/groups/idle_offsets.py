@@ -5,8 +5,6 @@ would expire it. Idle offsets stay while there is space, but cause no refusal an
 metrics.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from heapq import heappop, heappush
 from typing import NamedTuple

@@ -7,8 +7,6 @@ replaced when a member of another kind joins, and classic and consumer groups ca
 each other with their members.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator, Iterable, Sequence
 from dataclasses import replace

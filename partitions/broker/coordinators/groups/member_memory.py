@@ -1,7 +1,5 @@
 """Counts the memory of all groups' members on a broker."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 
 HELD_BYTES_MAX = 256 * 1024 * 1024

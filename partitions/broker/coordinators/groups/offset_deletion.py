@@ -5,8 +5,6 @@ has not changed since the deletion began. A tombstone also discards what open tr
 written before it (`runtime.open_changes`), so their pending offsets count like committed ones.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 

@@ -6,8 +6,6 @@ then applies every further record when it is committed. Its `live_bytes` is the 
 would have with only the latest value of each key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import chain
 from typing import NamedTuple

@@ -8,8 +8,6 @@ A broker asks only when the default `retention.ms` would delete something. Witho
 nothing is deleted by age until the next check.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Describes why a group rebalances, writes that to the broker's log, and remembers it."""
 
-from __future__ import annotations
-
 from collections import Counter
 from enum import Enum
 from typing import Final, NamedTuple, Protocol

@@ -11,8 +11,6 @@ Type 21001 is our own (`first_sizes`). Kafka's tools and earlier releases skip i
 Most records are committed offsets. For speed, the usual ones are packed and unpacked directly.
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import Final, NamedTuple
 

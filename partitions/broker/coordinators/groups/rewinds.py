@@ -16,8 +16,6 @@ offsets that happened:
     partition_histories  [[topic id, partition], ...]  ->  [[[epoch, offset], ...], ...]
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Final

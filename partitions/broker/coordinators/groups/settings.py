@@ -1,7 +1,5 @@
 """The broker settings for groups, with Kafka's names."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 share_group_topics  [group]  ->  [error, [topic id, ...], [subscribed name, ...]]
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, Final, NamedTuple
 

@@ -7,8 +7,6 @@ applied. A transaction's changes are written in batches with its producer id, an
 its commit marker.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator
 from functools import partial

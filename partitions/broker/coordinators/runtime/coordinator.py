@@ -1,8 +1,6 @@
 """The base class of all coordinators, each of which serves one partition of an internal topic for
 one leader epoch."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from enum import Enum
 

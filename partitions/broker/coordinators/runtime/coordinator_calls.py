@@ -1,7 +1,5 @@
 """Calls the coordinator of a group or a transactional id, on this broker or another."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -1,8 +1,6 @@
 """Keeps one broker's coordinators for an internal topic, and maps group ids and transactional ids
 to its partitions."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 from functools import lru_cache, partial

@@ -18,8 +18,6 @@ some, and reading them could raise again. All get NOT_COORDINATOR, as after a fa
 does not say whether their records were written.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import contextmanager
 from functools import partial, wraps

@@ -11,8 +11,6 @@ each key as bytes, and then decodes only these values. A value that cannot be de
 only if it is the last one of its key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, ItemsView, Iterator
 from functools import partial
 from itertools import groupby

@@ -10,8 +10,6 @@ transaction's record counts at the position where it was written, and not at its
     plain write 7, transaction writes 5, abort     7
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from operator import itemgetter
 from typing import Any, NamedTuple

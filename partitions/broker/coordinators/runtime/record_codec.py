@@ -5,8 +5,6 @@ A key begins with an int16 for its type, and a value with one for its version. T
 these as their first field, so `wire.encode_data` writes whole keys and values.
 """
 
-from __future__ import annotations
-
 from struct import error as StructError
 from typing import TypeVar
 

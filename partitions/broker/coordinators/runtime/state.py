@@ -2,8 +2,6 @@
 (group, share or transaction): a change of state as a key and a value, and its encoding as a record
 in the log."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, NamedTuple, Protocol
 

@@ -10,8 +10,6 @@ If `adds` is true, the coordinator adds the partitions to the transaction (KIP-8
 Otherwise the client must have added them, and the coordinator only verifies that (part 1).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -9,8 +9,6 @@ order, nor on one that was opened after that transaction began. Any other connec
 live client repeats its request on a new one, which the sender of a stale copy does not.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 

@@ -1,7 +1,5 @@
 """The transaction coordinator of one partition of `__transaction_state`, for one leader epoch."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import partial
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Manages the transaction coordinators of one broker, and sums up their statistics."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -12,8 +12,6 @@ another leader. The sender stops when its coordinator is closed: the next coordi
 markers again, and a partition recognizes a marker that it already has.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Any

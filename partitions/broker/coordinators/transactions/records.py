@@ -4,8 +4,6 @@ them.
 A key is a version (0) and the transactional id. Values are written in version 1, which is flexible.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from partitions.broker.coordinators.runtime.record_codec import key_type, read_key, read_value

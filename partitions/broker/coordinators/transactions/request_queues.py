@@ -1,8 +1,6 @@
 """Serializes the requests for each transactional id: a request waits until the previous one has its
 result."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 

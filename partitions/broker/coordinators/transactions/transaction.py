@@ -6,8 +6,6 @@ only up to 32766, because the coordinator needs one more to fence a producer. Wh
 used up, the id gets a new producer id.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import NamedTuple
 

@@ -20,8 +20,6 @@ with LZ4, and twice that during a merge. A run is deleted when all its records a
 - `merge` combines runs.
 """
 
-from __future__ import annotations
-
 from partitions.broker.delays.index.due_index import Counts, Due, DueIndex, Indexes, WaitingRecord
 from partitions.broker.delays.index.limits import IndexLimits
 

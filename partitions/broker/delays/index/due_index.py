@@ -5,8 +5,6 @@ again. A read returns None while the index is being loaded or repaired, and `on_
 when that is over.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from heapq import merge
 from typing import NamedTuple, TypeVar

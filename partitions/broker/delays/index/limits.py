@@ -1,7 +1,5 @@
 """The size limits of a delay topic's index: when it writes and merges files, and its memory."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from raftlog.thresholds import threshold

@@ -1,7 +1,5 @@
 """Reads the records of a delay topic's log that consumers with `read_committed` would see."""
 
-from __future__ import annotations
-
 from collections import deque
 
 from partitions.broker.delays.batches import BatchEntries, Entry, is_kept_copy

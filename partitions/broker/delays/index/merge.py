@@ -1,7 +1,5 @@
 """Merges adjacent runs into one, a little at a time, and drops the records that are done."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Holds the newest records of a delay topic's index in memory, until they are written to a file."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from collections.abc import Container, Iterator
 from operator import itemgetter

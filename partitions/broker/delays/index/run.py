@@ -5,8 +5,6 @@ run's records still wait. Progress only grows, so a run can remember its first w
 may raise WouldBlock and RunDamaged.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import accumulate

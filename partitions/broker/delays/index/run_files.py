@@ -1,7 +1,5 @@
 """Lists, writes and removes the files of a delay topic's index, on the background thread."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 from contextlib import closing

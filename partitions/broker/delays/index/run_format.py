@@ -11,8 +11,6 @@ everything that is read. Numbers are in the machine's byte order. On a machine w
 the version does not match, and the run is rebuilt.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left
 from collections.abc import Sequence

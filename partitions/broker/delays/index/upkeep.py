@@ -8,8 +8,6 @@ The runs are sorted by offset, and do not overlap. The log is read from the firs
 has: usually after the last run, but in a gap between two if a run was lost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from enum import Enum, auto
 

@@ -14,8 +14,6 @@ peers look well. A release that lacks a notice ignores it, and sends none. The s
 `PeerReachability`, where `reliability` reads it for each replica.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final

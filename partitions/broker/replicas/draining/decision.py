@@ -12,8 +12,6 @@ broker, and three rules keep a hand-over from doing more harm than such a fault:
   one: starvation may follow the load from broker to broker.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Set
 from enum import Enum, Flag, auto
 from typing import Final, NamedTuple

@@ -10,8 +10,6 @@ Leaderships are balanced over the other replicas, and a limited number moves at 
 partition accepts no writes during its transfer.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 

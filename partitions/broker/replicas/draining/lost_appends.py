@@ -11,8 +11,6 @@ A small ping proves nothing unless appends are ahead of it. Otherwise a large on
 link that blocks the connection, so a broker that goes on leading tries only once a minute.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """Runs the detectors, announces what they find, and carries out the decision whether to drain."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 

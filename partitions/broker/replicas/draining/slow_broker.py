@@ -3,8 +3,6 @@
 Its own latencies do not show that: a request is timed from when the loop has read it.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator
 from typing import Final

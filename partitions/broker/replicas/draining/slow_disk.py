@@ -9,8 +9,6 @@ broker is not counted on for elections. After ten it *hangs*: the broker drains,
 quick again. An idle broker makes a sync for each check while its disk or another one is suspect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import structlog

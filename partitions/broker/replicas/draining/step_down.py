@@ -6,8 +6,6 @@ side of the bad links. The successor has to show first that its own large packet
 replicas; an earlier release only says whom it hears.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from functools import partial
 

@@ -5,8 +5,6 @@ A connection keeps its user and mechanism (KIP-368). To change either, a client 
 The user's groups are replaced at each authentication.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple

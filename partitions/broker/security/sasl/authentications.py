@@ -8,8 +8,6 @@ Checks of credentials that block, such as LDAP binds, are passed to the callback
 which runs them in threads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Final, Protocol
 

@@ -1,7 +1,5 @@
 """The interface that all SASL mechanisms implement, with its results and errors."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
 from typing import Final, NamedTuple, Protocol
 

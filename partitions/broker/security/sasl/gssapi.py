@@ -4,8 +4,6 @@ After the Kerberos tokens, both sides negotiate a security layer for the rest of
 in Kafka the broker offers none, and leaves protection to TLS.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final, Protocol
 

@@ -4,8 +4,6 @@ Only asymmetric signatures are accepted. The issuer's keys are public, so if the
 as HMAC secrets, anybody could sign a token.
 """
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode
 from collections.abc import Callable, Mapping

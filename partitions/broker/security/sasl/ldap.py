@@ -5,8 +5,6 @@ characters. To ACLs they would be several. So names are converted to lower case,
 single spaces between words and no invisible characters.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import OrderedDict
 from collections.abc import Callable

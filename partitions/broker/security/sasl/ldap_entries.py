@@ -1,8 +1,6 @@
 """Finds a user's entry on an LDAP server, by a DN template or a search, and binds as that entry to
 check the password. The search also finds the user's groups."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Callable

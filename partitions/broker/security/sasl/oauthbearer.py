@@ -5,8 +5,6 @@ An invalid token fails at once. RFC 7628 has another round trip for the error's 
 clients take its first message for a success.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from functools import partial

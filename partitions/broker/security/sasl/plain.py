@@ -1,8 +1,6 @@
 """The SASL mechanism PLAIN (RFC 4616). The client sends its password, so the connection should be
 encrypted."""
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Mapping
 from typing import Final

@@ -5,8 +5,6 @@ All connections of a user share one check. While the directory does not answer, 
 are, and the checks slow down.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ binding. An unknown user gets a made-up salt, always the same one, and fails onl
 message, as with a wrong password. So a client cannot find out which users exist.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import re

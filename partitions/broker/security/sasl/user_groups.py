@@ -4,8 +4,6 @@ A group that is left out would escape the ACLs that deny it something. So whatev
 incomplete fails the authentication, and is never skipped or truncated.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from functools import lru_cache

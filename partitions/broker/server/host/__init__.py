@@ -12,8 +12,6 @@ There is no logic of Kafka or Raft here. Peers are served by `raftlog.host.mesh`
 - `descriptors` and `machine_limits` deal with the operating system's limits.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from raftlog.lazy_exports import from_modules

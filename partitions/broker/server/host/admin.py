@@ -6,8 +6,6 @@ send a response, and the bytes read are all limited. A metrics response is built
 the broker's other tasks run between them.
 """
 
-from __future__ import annotations
-
 import socket
 import ssl
 from collections.abc import Awaitable, Callable, Iterable

@@ -1,7 +1,5 @@
 """Runs the authentication checks that block, which are LDAP and Kerberos, in threads."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final, NoReturn
 

@@ -7,8 +7,6 @@ A thread looks at the loop's stack, which costs the loop nothing. It counts its 
 of time, so a process that was stopped as a whole triggers nothing.
 """
 
-from __future__ import annotations
-
 import socket
 import sys
 import threading

@@ -1,7 +1,5 @@
 """Runs log compactions in child processes, because threads would delay the event loop."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 from collections.abc import Callable

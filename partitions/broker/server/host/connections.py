@@ -5,8 +5,6 @@ One timer serves all connections: it records the traffic of each, and closes tho
 has stopped in the middle of sending a request is.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field

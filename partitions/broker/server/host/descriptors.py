@@ -7,8 +7,6 @@ descriptor is used. The partitions then keep as few files open as they can, and 
 refused until the reserve is full again.
 """
 
-from __future__ import annotations
-
 import resource
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Fetches the public keys of identity providers, for OAUTHBEARER, in a thread."""
 
-from __future__ import annotations
-
 import math
 import threading
 import time

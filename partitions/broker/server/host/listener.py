@@ -1,7 +1,5 @@
 """Serves Kafka listeners, with one task that accepts connections and one that reads each."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable
 from contextlib import closing

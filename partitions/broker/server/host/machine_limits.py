@@ -1,7 +1,5 @@
 """Reads the process's limits on memory and file size, and derives the broker's limits from them."""
 
-from __future__ import annotations
-
 import os
 import resource
 import sys

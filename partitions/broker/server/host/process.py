@@ -1,7 +1,5 @@
 """Runs a broker process through its life: open the data directory, bind, serve, drain and stop."""
 
-from __future__ import annotations
-
 import gc
 import os
 import secrets

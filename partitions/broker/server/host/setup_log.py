@@ -1,7 +1,5 @@
 """Logs the mistakes in setting up a cluster that show only once its brokers have met."""
 
-from __future__ import annotations
-
 from typing import NoReturn
 
 import structlog

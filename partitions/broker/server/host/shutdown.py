@@ -7,8 +7,6 @@ leader, and clients retry there. A second SIGTERM or SIGINT ends the process at 
 data either.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable

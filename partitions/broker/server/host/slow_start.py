@@ -4,8 +4,6 @@ The event loop does not run meanwhile, which takes many seconds with tens of tho
 A scrape or a probe would wait until its own timeout, as if the broker hung.
 """
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator

@@ -11,8 +11,6 @@ bursts too, so what a client has transferred beyond the minimum is its *credit* 
 to a bound. It is closed when that is used up. Time in which the broker does not read costs nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple, Protocol
 

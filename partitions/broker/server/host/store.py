@@ -1,8 +1,6 @@
 """Serves the client ports of the broker's embedded key-value store: its own protocol and etcd's
 API."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Awaitable, Callable
 from functools import partial

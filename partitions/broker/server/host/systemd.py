@@ -5,8 +5,6 @@ leading @ stands for the zero byte of an abstract socket. Without the variable, 
 Lost messages are ignored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 import structlog

@@ -3,8 +3,6 @@
 Certificates, keys and trusted certificates are reloaded every few seconds, in a thread.
 """
 
-from __future__ import annotations
-
 import socket
 import ssl
 from collections.abc import Sequence

@@ -1,8 +1,6 @@
 """Selects the files that a compaction of a log would read, and checks afterwards that the log still
 has those files, so that the new ones can replace them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

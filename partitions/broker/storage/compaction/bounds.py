@@ -4,8 +4,6 @@ A job that would be too large ends at an earlier segment, and further jobs do th
 aborted transactions is never just cut off, because their records would then count as committed.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from operator import attrgetter

@@ -8,8 +8,6 @@ The sources are never changed here. The log uses the new files only after it has
 crash just leaves files that nothing refers to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from partitions.broker.storage.compaction.filtering import (

@@ -1,7 +1,5 @@
 """Reads the compacted files of a log, and checks their batch headers against their indexes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from crc32c import crc32c

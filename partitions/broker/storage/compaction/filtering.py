@@ -27,8 +27,6 @@ A batch that loses nothing is copied, unless it has linked LZ4 blocks, which ear
 and Java's client cannot read: it is compressed again.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from partitions.broker.storage.compaction.latest_positions import LatestPositions

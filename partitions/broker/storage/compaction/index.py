@@ -9,8 +9,6 @@ Layout: 8 bytes of magic and version, CRC32C of the rest, checksum of the header
 point, and the columns of a `SparseIndex`, with the checksums instead of Raft's indices.
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import NamedTuple
 

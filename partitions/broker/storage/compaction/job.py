@@ -1,7 +1,5 @@
 """Describes a compaction and its result as plain data, which can be sent to another process."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from partitions.broker.storage.states.transactions import AbortedTransaction

@@ -4,8 +4,6 @@ A record's position is its batch's base offset plus its number in the batch. Tha
 if the batch was compacted before, but has the same order, and needs no decoding.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Derives what compactions may use from a broker's memory limit, which its children share."""
 
-from __future__ import annotations
-
 BUFFER_SETTING = "log.cleaner.dedupe.buffer.size"
 NO_MEMORY = f"for lack of memory: raise the memory limit, or lower {BUFFER_SETTING}"
 _MIB = 1024 * 1024

@@ -1,7 +1,5 @@
 """The messages between a broker and its compaction process, as CBOR."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import cbor2

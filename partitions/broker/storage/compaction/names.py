@@ -1,7 +1,5 @@
 """The names of compacted files."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

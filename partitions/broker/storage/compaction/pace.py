@@ -1,7 +1,5 @@
 """Throttles a compaction's reads and writes, and stops it before it fills the disk."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 

@@ -5,8 +5,6 @@ The log's manifest (`log.snapshot`) lists them, and is replaced atomically. File
 lists are deleted after that, or once no follower receives them any more.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 

@@ -5,8 +5,6 @@
 This module sets the process up, and `serving` does its work.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

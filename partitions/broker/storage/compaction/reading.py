@@ -1,7 +1,5 @@
 """Reads the batches of a compaction's sources, and checks them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from partitions.broker.storage.compaction.index import IndexBuilder, index_name

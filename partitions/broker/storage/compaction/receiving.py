@@ -4,8 +4,6 @@ Bytes are written as they arrive, and synced with the log's own files. Every bat
 anything else than the batches of the announced files is the peer's fault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from crc32c import crc32c

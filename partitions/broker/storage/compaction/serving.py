@@ -5,8 +5,6 @@ ends at once, in the middle of a job, when its input ends: the broker is gone, a
 start to use the directory.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

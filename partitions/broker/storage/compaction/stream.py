@@ -6,8 +6,6 @@ from when the transfer began. Every batch is checked before it is sent: a follow
 offline because of a leader's bad disk.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from itertools import accumulate

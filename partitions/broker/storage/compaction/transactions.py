@@ -1,7 +1,5 @@
 """Tells a compaction which batches were aborted, and which transaction markers must stay."""
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_right
 from collections.abc import Iterable

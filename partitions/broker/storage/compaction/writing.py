@@ -1,7 +1,5 @@
 """Writes the new files of a compaction."""
 
-from __future__ import annotations
-
 from partitions.broker.storage.compaction.index import IndexBuilder, index_name
 from partitions.broker.storage.compaction.job import CompactedSegment
 from partitions.broker.storage.compaction.names import compacted_name

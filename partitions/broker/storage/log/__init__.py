@@ -7,8 +7,6 @@ segment_times      lets look-ups by time skip older segments
 uploads            plans what tiered storage uploads next, and what it keeps on this disk
 """
 
-from __future__ import annotations
-
 from partitions.broker.storage.log.partition_log import PartitionLog
 
 __all__ = ["PartitionLog"]

@@ -14,8 +14,6 @@ An exception in a method ends the process, unless `partitions.broker.assembly.pr
 a read.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager

@@ -10,8 +10,6 @@ batch is checked, which covers the producer's id, epoch and sequence, and damage
 as in any other read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from functools import partial

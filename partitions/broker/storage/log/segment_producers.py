@@ -15,8 +15,6 @@ write the file after the truncation, and it would be taken for the table of the 
 offset.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from partitions.broker.storage.segment import Segment

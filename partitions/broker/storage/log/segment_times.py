@@ -4,8 +4,6 @@ Clients choose timestamps, so the segments' largest ones need not rise. Their ru
 for segments whose largest timestamps are 5, 9, 7 and 12, it is 5, 9, 9 and 12.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Plans for one tiered log what to upload next, and which segments to keep on this disk."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from itertools import chain
 

@@ -4,8 +4,6 @@ Reading and checking bytes costs time even if they are in memory. So after TURN_
 are postponed, where possible, until the loop has served its sockets and timers.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 

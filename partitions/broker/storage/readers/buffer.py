@@ -6,8 +6,6 @@ all its blocks dropped, so a block that was cut short by the end of its file sta
 bytes that it has.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Iterator
 

@@ -6,8 +6,6 @@ capacity that is left. A thread opens and closes the file itself, so its descrip
 under it. Everything but `_Job` runs on the event loop.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass

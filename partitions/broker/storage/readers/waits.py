@@ -5,8 +5,6 @@ beginning. While it waits, it holds the data that it has used, so that it gets f
 Each of the two readers has its own `Waits` and its own `Eviction`: neither holds up the other.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -5,8 +5,6 @@ The unit is a *piece*: a segment's index, or one chunk of its batches. Objects n
 piece ever becomes stale.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import takewhile
 

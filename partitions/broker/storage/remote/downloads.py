@@ -10,8 +10,6 @@ Two rules spare a store that is slow for all requests: what counts as long follo
 downloads, and only `REPEATED_READS_MAX` further requests run at a time.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass

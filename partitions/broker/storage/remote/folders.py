@@ -5,8 +5,6 @@ Clusters may share a URL, and a topic that is created again has another id, so n
 ever share a folder.
 """
 
-from __future__ import annotations
-
 import re
 from hashlib import sha256
 

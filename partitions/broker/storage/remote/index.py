@@ -8,8 +8,6 @@ records in the segment, wherever their markers are. The log entry that adds the 
 index for every byte of the batches.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from struct import Struct

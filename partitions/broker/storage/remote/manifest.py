@@ -15,8 +15,6 @@ can reuse another's pages.
 Heads and pages consist of MAGIC, the CRC of the rest, and a CBOR map.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from functools import partial

@@ -5,8 +5,6 @@ The index is made from the bytes that are sent, and every batch is checked on it
 the leader's disk never becomes the only copy.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import NamedTuple
 

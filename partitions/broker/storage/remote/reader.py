@@ -6,8 +6,6 @@ with disk reads, so a store that hangs holds up only its own readers. Every fail
 or damaged object, ends the wait with ReadFailed: clients retry, and the replica stays in service.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

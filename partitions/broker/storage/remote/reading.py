@@ -1,8 +1,6 @@
 """Serves consumers' reads of segments in the object store. Each is presented as a `BatchFile`, so
 that the code for local files can read it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import takewhile
 

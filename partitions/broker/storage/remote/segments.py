@@ -8,8 +8,6 @@ little-endian. The header has totals over all rows, so that neither a broker's s
 has to decode more than one page.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence

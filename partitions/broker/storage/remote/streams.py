@@ -11,8 +11,6 @@ This only saves requests: the cache bounds the memory in any case. So a partitio
 too long is admitted although there is no space.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable
 from functools import partial

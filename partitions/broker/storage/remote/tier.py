@@ -5,8 +5,6 @@ A log's snapshot has this state as of the last such entry, which may lie after t
 position. So entries up to `Tier.index` are not applied again.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from partitions.broker.storage.remote.segments import NO_SEGMENTS, RemoteList, RemoteSegment

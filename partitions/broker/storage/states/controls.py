@@ -9,8 +9,6 @@ needs level 8. An `Arrival` says when the batches after it arrived
 (`partitions.broker.storage.arrivals`), and needs level 12.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Sequence
 from struct import Struct

@@ -7,8 +7,6 @@ delivery atomically with the batch, and keeps it through truncations, retention,
 snapshots. These producers never expire, and clients cannot use their ids.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 DELAY_ID_BITS: Final = 56

@@ -7,8 +7,6 @@ so, and every replica forgets the producers whose last batch is before the sampl
 at its own clock, and producing costs nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -2,8 +2,6 @@
 pending CONTROL entries. The log reports its appends, truncations and commits only to `LogStates`,
 which passes them on."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -17,8 +17,6 @@ only at entries, never by a replica's own clock. Those that stand for delay topi
 (see `deliveries`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ transaction that is not decided there. A transaction is decided when its marker 
 offset depends on committed entries only, and entries that may still be truncated wait in a queue.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Mapping
 from typing import NamedTuple

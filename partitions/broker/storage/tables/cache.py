@@ -1,8 +1,6 @@
 """Caches the decoded indexes of compacted files, and the decoded parts of segments' `.raft` files,
 for all logs of a broker and within a limit of bytes."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
 from typing import Protocol, TypeVar, cast

@@ -18,8 +18,6 @@ A row consists of 8 bytes of magic and version, the CRC32C and length of the res
 summaries of the sidecar's pages, and records as in a sidecar.
 """
 
-from __future__ import annotations
-
 import errno
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence

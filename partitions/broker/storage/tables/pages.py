@@ -1,7 +1,5 @@
 """Summarizes and decodes *pages*: ranges of a sidecar that are read from the disk on demand."""
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left
 from collections.abc import Generator, Iterator

@@ -8,8 +8,6 @@ A compacted file's index also has the only checksums of its batches' offsets. So
 if what is left of it confirms that the new index is the same.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Sequence
 from contextlib import closing
 from itertools import pairwise

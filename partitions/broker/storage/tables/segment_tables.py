@@ -5,8 +5,6 @@ ones are read on demand, in ranges called pages. So any look-up may raise WouldB
 `FileCache.read`), but it changes nothing before that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator, Mapping
 from functools import partial
 from itertools import starmap

@@ -1,8 +1,6 @@
 """Checks that the segments which a recovery point needs still exist in the object store. Each round
 of a backup lists only a small part of them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from partitions.clients.copy.backup import layout

@@ -5,8 +5,6 @@ It is a difference if records may be missing, skipped or of the wrong topic, and
 Offsets that advance are no change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final
 

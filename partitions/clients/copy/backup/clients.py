@@ -1,8 +1,6 @@
 """Checks, before a restore, the consumer groups and delay topics that would use the restored
 topics."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 
 from msgspec.structs import replace

@@ -1,8 +1,6 @@
 """Finds which recovery points and copies have a partition's records for a time, and where to cut
 them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from functools import partial

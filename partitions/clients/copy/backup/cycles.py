@@ -4,8 +4,6 @@ A *cycle* is one round of copying, which ends with a recovery point. This module
 its number, and stores its recovery point unless a prune may delete data that the point needs.
 """
 
-from __future__ import annotations
-
 from partitions.clients.copy.backup import history, layout
 from partitions.clients.copy.backup.decisions import DecisionLog, Decisions
 from partitions.clients.copy.backup.layout import RecoveryPoint

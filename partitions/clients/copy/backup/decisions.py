@@ -4,8 +4,6 @@ A prune decides which recovery points and segments may be deleted. `quorate back
 decides that its new copies of the partitions replace the old ones. Decisions are never revoked.
 """
 
-from __future__ import annotations
-
 from typing import Final, TypeVar
 
 from msgspec import Struct

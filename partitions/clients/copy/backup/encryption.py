@@ -1,8 +1,6 @@
 """Encrypts the credentials in a backup with a passphrase: scrypt derives the key, and AES-GCM
 encrypts."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final

@@ -1,7 +1,5 @@
 """Predicts whether retention would delete restored records as soon as their topic opens."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import partial
 from typing import Final

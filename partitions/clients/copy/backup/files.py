@@ -1,8 +1,6 @@
 """Stores the SCRAM users and the key-value store's snapshot as files of a backup, reusing unchanged
 ones."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from hashlib import sha256
 from typing import Final, NamedTuple

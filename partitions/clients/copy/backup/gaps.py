@@ -5,8 +5,6 @@ and replays of dead letters delete such records routinely. But groups that keep 
 what retention deletes. The two differ in that retention keeps records for its whole time or size.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from functools import cache
 from math import inf

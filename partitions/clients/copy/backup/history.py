@@ -1,7 +1,5 @@
 """Finds and reads the recovery points of a backup that have not been pruned."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable
 from functools import partial

@@ -4,8 +4,6 @@ One recovery point does not tell: it may be partial, and the rest may be in late
 earlier one of another writer. Points only add to each other within one topic id and generation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from math import inf

@@ -1,8 +1,6 @@
 """Finds the recovery points with the last copy of users, ACLs or other state that later backups
 have left out, although the cluster may still have it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from partitions.clients.copy.backup import history

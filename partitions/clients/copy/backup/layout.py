@@ -1,8 +1,6 @@
 """Defines the keys and the contents of a backup's objects, as docs/reference/backup-format.md
 describes them."""
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections.abc import Iterator

@@ -6,8 +6,6 @@ offsets than it lost. Afterwards it is only a *notice*. A trim (DeleteRecords) i
 because somebody requested it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from metadata.input.dates import iso

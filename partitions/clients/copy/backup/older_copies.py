@@ -4,8 +4,6 @@ A partition that is copied anew after a compaction has fewer records than its ol
 are never merged, because a tombstone between them may be in neither.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ different salts, so only the password itself can prove that the administrator's 
 the saved ones.
 """
 
-from __future__ import annotations
-
 from metadata.cluster import scram_credentials
 from partitions.clients.copy.model import CopiedUser
 from partitions.clients.kafka import Client, ClientError, users

@@ -1,8 +1,6 @@
 """Provides a compressed list, so that the object keys of a long backup history need little
 memory."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable, Iterator
 from functools import lru_cache

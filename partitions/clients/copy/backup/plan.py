@@ -4,8 +4,6 @@
 `planned_groups` and `planned_findings` then derive the groups and the findings from the plan.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

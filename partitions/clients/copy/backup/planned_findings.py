@@ -1,7 +1,5 @@
 """Derives from a restore's plan what the user should know about it. Only `_accidents` reads."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import takewhile
 

@@ -1,7 +1,5 @@
 """Decides which groups a restore brings back, and at which offsets."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import islice
 

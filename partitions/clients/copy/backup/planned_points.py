@@ -4,8 +4,6 @@ Usually a topic's settings and its groups' offsets come from the last point at o
 and its records from the first point after it, cut at the time. The classes name the exceptions.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Builds the content of a recovery point from a backup cycle's results and the previous point."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import zip_longest
 

@@ -18,8 +18,6 @@ A crash after any step only leaves garbage, which the next prune removes. Clocks
 condemned, and safety does not depend on them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import chain, islice, takewhile

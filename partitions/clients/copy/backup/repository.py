@@ -1,8 +1,6 @@
 """Reads and writes the objects of a backup, with retries, and verifies them against the checksums
 in their keys."""
 
-from __future__ import annotations
-
 import sys
 import weakref
 from collections import deque

@@ -1,8 +1,6 @@
 """Restores a backup into a cluster. Every check that can refuse the restore runs before anything is
 changed."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from functools import cache

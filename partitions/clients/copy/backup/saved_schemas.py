@@ -1,7 +1,5 @@
 """Reads the schema registry's topic from a backup, as it was at the time of a restore."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Iterable, Iterator
 from contextlib import aclosing
 from functools import partial

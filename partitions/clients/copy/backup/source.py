@@ -1,7 +1,5 @@
 """Reads a backup as the source of a copy, for a restore. It never writes to the backup."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Mapping
 from functools import partial

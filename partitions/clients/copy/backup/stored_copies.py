@@ -5,8 +5,6 @@ Equal copies of a topic that is not compacted are recognized by their sizes, and
 ends at its first finding.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import AsyncGenerator, Iterator
 from contextlib import aclosing, suppress

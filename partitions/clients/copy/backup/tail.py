@@ -1,8 +1,6 @@
 """Reads a partition's last records back from a backup, so that the backup process can compare them
 with the source cluster before it appends more."""
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import islice
 from typing import Final

@@ -1,8 +1,6 @@
 """Writes a backup as the target of a copy: one segment for each chunk, and one recovery point for
 each cycle."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial

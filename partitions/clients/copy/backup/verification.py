@@ -1,8 +1,6 @@
 """Verifies a backup: reads every object that its recovery points need, and reports what the newest
 point lacks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Final, NamedTuple

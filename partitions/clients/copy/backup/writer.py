@@ -1,8 +1,6 @@
 """Runs the cycles of `quorate backup create`, and retries those that collide with a prune or
 another writer."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final

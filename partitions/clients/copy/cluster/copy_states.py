@@ -8,8 +8,6 @@ Copiers of earlier releases compare these texts, so the format must not change. 
 parses it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Creates the copies of topics in a target cluster, many in each request."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple, TypeVar
 

@@ -14,8 +14,6 @@ A broker that lists no brokers knows nothing yet, as after a restart with ZooKee
 read. `ClusterDescription.is_doubted` says what a copy takes from a doubted source.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 

@@ -6,8 +6,6 @@ is opened to producers. An open delay topic that is not bound holds its records 
 its target again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
 
 from msgspec.structs import replace

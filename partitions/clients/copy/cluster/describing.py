@@ -1,7 +1,5 @@
 """Reads everything that a cluster has except its records, through Kafka's protocol."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial

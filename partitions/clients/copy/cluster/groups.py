@@ -1,7 +1,5 @@
 """Writes the offsets of consumer groups and share groups to a target cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -11,8 +11,6 @@ A record's key is the JSON of [source cluster, section, key], and its value is a
 The constants below name the sections.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial

@@ -4,8 +4,6 @@ A fetch session (KIP-227) has all of a leader's partitions, and its responses on
 have changed. A broker without room for a session gets the whole request each time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Reads who may use a target cluster's topics, so that no copy is more open than its source."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

@@ -5,8 +5,6 @@ with another topic than the setting names. In those cases the topic is recognize
 record.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Final
 

@@ -5,8 +5,6 @@ It writes through the same protocol as an instance of the registry, so others ma
 meanwhile.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Set
 from contextlib import closing, nullcontext, suppress

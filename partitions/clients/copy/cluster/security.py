@@ -4,8 +4,6 @@ An entry that the cluster refuses is reported, and stops no other. An error that
 request is raised.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from typing import Final, TypeVar
 

@@ -1,7 +1,5 @@
 """Decides which of the source's settings a target gets."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from typing import Final
 

@@ -6,8 +6,6 @@ continue it. An unclean leader election in Kafka may return to the same connecti
 the leader epochs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import partial

@@ -27,8 +27,6 @@ leave it at 15. A quota of 10 that the target had before the mirror began is nev
 stays too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
 from typing import Final, TypeVar

@@ -5,8 +5,6 @@ source. Only a topic with the matching copy state is ever written to. So nothing
 an interrupted copy resumes at the topic's end offsets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Final

@@ -4,8 +4,6 @@ A description only warns that something may be hidden. Before a command fails fo
 requests narrow it down to what the user has selected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from partitions.clients.copy.cluster import describing

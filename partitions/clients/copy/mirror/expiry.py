@@ -5,8 +5,6 @@ so keeps a segment of old events alive. A copy has no markers. The source may al
 records' arrival. If the copy does that, it keeps them longer than the source, and is left alone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from math import inf

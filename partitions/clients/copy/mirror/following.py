@@ -1,7 +1,5 @@
 """Runs a mirror, which keeps a standby cluster up to date with its source."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
 from itertools import compress

@@ -7,8 +7,6 @@ records [-1, 20]. Any other offset found in the target is the group's own commit
 never goes below it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final

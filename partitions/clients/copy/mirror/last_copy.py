@@ -5,8 +5,6 @@ a whole timeout for these in each of its steps. So these cycles hardly wait, and
 instead, until one timeout has passed without progress.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Final, TypeVar
 

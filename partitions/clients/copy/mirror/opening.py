@@ -1,8 +1,6 @@
 """Performs the last step of a promotion: opens the topics to producers, and lets the delay topics
 deliver."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager

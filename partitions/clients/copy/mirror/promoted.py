@@ -1,8 +1,6 @@
 """Finds the promoted topics in a mirror's target cluster: those that were mirrored once, and are
 now open to producers."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 

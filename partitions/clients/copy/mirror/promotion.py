@@ -1,7 +1,5 @@
 """Ends a mirror: copies the rest, compares both clusters, and opens the topics for producers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from contextlib import closing, suppress
 from functools import partial

@@ -5,8 +5,6 @@ Otherwise an ACL could be granted, copied and revoked between two looks that agr
 written here: any difference, error or doubt leads to a whole cycle.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable
 
 from partitions.clients.copy.cluster import describing

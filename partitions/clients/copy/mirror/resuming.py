@@ -1,7 +1,5 @@
 """Recovers from the target's records what a restarted mirror must know about a partition's copy."""
 
-from __future__ import annotations
-
 from partitions.clients.copy.batches import fingerprint
 from partitions.clients.kafka import Client, TopicPartition, imports, records
 from partitions.protocol.records import split_batches

@@ -1,8 +1,6 @@
 """Reports how far a mirror has got, by comparing both clusters. It only reads, and needs no running
 copier."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from enum import StrEnum

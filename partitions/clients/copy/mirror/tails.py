@@ -1,7 +1,5 @@
 """Reads the last records of partitions, to compare a copy with its source."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from partitions.clients.copy.batches import fetched_chunk

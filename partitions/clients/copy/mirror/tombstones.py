@@ -6,8 +6,6 @@ compares the keys. An earlier comparison would prove nothing, because the source
 tombstone just after it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -6,8 +6,6 @@ change, that has both the old and the new ones. Any other value of a setting is 
 so is its removal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 
 from msgspec import json

@@ -1,7 +1,5 @@
 """Lists, describes and deletes groups."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import StrEnum
 from functools import partial

@@ -1,7 +1,5 @@
 """Reads the committed offsets of groups, and computes their lag."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple

@@ -4,8 +4,6 @@ Brokers refuse this for the partitions of a group with members, because a member
 overwrite the change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Literal, NamedTuple
 

@@ -5,8 +5,6 @@ retries no request. A `ShareConsumer` has a session with each leader of its part
 on when brokers fail.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from contextlib import suppress
 from typing import Final, NamedTuple, TypeVar

@@ -14,8 +14,6 @@ message gives librdkafka's name of that setting. Connections without TLS and aut
 only the first two.
 """
 
-from __future__ import annotations
-
 from partitions.clients.kafka.security.interfaces import Authenticator, BlockingCaller, Exchange
 from partitions.clients.kafka.security.protection import Security
 

@@ -1,7 +1,5 @@
 """Runs SASL authentication over a connection, and implements PLAIN and OAUTHBEARER."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """The interfaces between a connection and the SASL mechanisms."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Generator
 from typing import Protocol, TypeVar
 

@@ -1,7 +1,5 @@
 """Authenticates with GSSAPI (RFC 4752), by the system's Kerberos. It needs the extra `kerberos`."""
 
-from __future__ import annotations
-
 import gssapi
 from gssapi.exceptions import GSSError
 

@@ -1,7 +1,5 @@
 """Defines the security settings of a client's connections: TLS, authentication, or both."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -6,8 +6,6 @@ exceptions. A password of PLAIN pauses for long, because a directory locks an ac
 wrong ones. And if only a restart can bring another password, the program may prefer to end.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 import time

@@ -1,8 +1,6 @@
 """Implements the client's side of SCRAM (RFC 5802). The broker's is
 `partitions.broker.security.sasl.scram`."""
 
-from __future__ import annotations
-
 import hmac
 from base64 import b64decode, b64encode
 from collections.abc import Generator

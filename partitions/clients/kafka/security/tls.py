@@ -1,7 +1,5 @@
 """Sets up TLS on a blocking socket, and explains failed handshakes."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 from typing import Final

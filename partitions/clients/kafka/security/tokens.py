@@ -1,8 +1,6 @@
 """Gets OAUTHBEARER tokens from an identity provider (RFC 6749, RFC 7523), or makes unsigned
 ones."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -14,8 +14,6 @@ and abort when they exceed the `limits`. A format's libraries are imported when 
 - Protobuf is in `protobuf`, with `protoc`, `protobuf_rules`, `protobuf_text` and `protobuf_data`.
 """
 
-from __future__ import annotations
-
 from partitions.clients.registry.formats import limits
 from partitions.clients.registry.formats.compatibility import (
     LEVELS,

@@ -3,8 +3,6 @@
 The library fastavro does the final validation of a new schema's structure.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from functools import cached_property

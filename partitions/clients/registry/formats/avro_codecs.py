@@ -1,7 +1,5 @@
 """Builds the readers and writers of an Avro schema, which convert its values to and from JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, TypeVar

@@ -5,8 +5,6 @@ null and one other type is not wrapped in an object, and logical types are text:
 ISO 8601, decimals in digits. The specification's forms are accepted too.
 """
 
-from __future__ import annotations
-
 import math
 import re
 import struct

@@ -1,7 +1,5 @@
 """Checks the defaults in an Avro schema, which have none of the forms for people of `avro_data`."""
 
-from __future__ import annotations
-
 import io
 import math
 import struct

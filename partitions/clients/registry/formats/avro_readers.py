@@ -4,8 +4,6 @@ Records are decoded here and not by fastavro, which limits neither recursion nor
 values that a few bytes can expand to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from struct import Struct
 from typing import Any, Final

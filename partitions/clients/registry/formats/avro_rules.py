@@ -4,8 +4,6 @@ The rules are those of Avro's specification, which also allows promotions that r
 ignores what a logical type means. Both are refused here.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -4,8 +4,6 @@ fastavro keeps neither the order of attributes nor the links between named types
 needs the order, and the compatibility rules need the links.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Values are JSON's types, as `load` parses them. `avro_data` describes the forms that are accepted.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from decimal import Decimal

@@ -6,8 +6,6 @@ schema that names a type in exponentially many places costs no more than its tex
 explicit stack, so chains of types may be long.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Hashable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, TypeVar

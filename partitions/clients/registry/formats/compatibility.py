@@ -1,7 +1,5 @@
 """Checks a schema against earlier versions at one of the seven compatibility levels."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial

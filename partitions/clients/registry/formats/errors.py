@@ -1,7 +1,5 @@
 """Defines the exceptions of the schema formats. Each message is a sentence for the user."""
 
-from __future__ import annotations
-
 
 class InvalidSchema(Exception):
     """A schema's text is not valid Avro, Protobuf or JSON Schema, whichever it claims to be."""

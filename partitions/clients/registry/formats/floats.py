@@ -1,7 +1,5 @@
 """Converts JSON numbers to the floats and doubles of Avro and Protobuf, and notices lost digits."""
 
-from __future__ import annotations
-
 import math
 import struct
 from decimal import Decimal

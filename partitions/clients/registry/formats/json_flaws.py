@@ -4,8 +4,6 @@ The meta-schemas forbid these flaws, but they do not affect which values are val
 registry accepts them. The stored text keeps them.
 """
 
-from __future__ import annotations
-
 import copy
 import re
 from collections.abc import Iterator

@@ -5,8 +5,6 @@ of types becomes an `anyOf`. This is how Confluent's registry sees schemas, and 
 verdicts depend on it. Keywords that differ between drafts are unified, and each `$ref` is resolved.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urlsplit

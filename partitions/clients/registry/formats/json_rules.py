@@ -7,8 +7,6 @@ condition of `if`, `contains`, `propertyNames`, and formats other than those of 
 docs/reference/registry.md lists where the verdicts differ from Confluent's.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Hashable, Iterator

@@ -1,7 +1,5 @@
 """Implements `ParsedSchema` for JSON Schema, drafts 4 to 2020-12. The default is draft 7."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Parses and serializes the JSON of schemas and values, with limits and readable errors."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -1,7 +1,5 @@
 """Limits the size of schemas, and the CPU time that may be spent on one."""
 
-from __future__ import annotations
-
 import threading
 import time
 from typing import Final

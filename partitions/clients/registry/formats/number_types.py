@@ -1,7 +1,5 @@
 """Knows the types of numbers and times that the rules of several formats compare."""
 
-from __future__ import annotations
-
 from typing import Final
 
 _FLOATS: Final = {"float": 2**24, "float32": 2**24, "double": 2**53, "float64": 2**53}

@@ -1,7 +1,5 @@
 """Parses a schema's text in any format, enforces the size limits, and caches the result."""
 
-from __future__ import annotations
-
 import threading
 from collections import OrderedDict
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Implements `ParsedSchema` for Protobuf, given as .proto text or as a descriptor in base64."""
 
-from __future__ import annotations
-
 import base64
 import importlib
 import re

@@ -4,8 +4,6 @@ That parser skips what is not base64 in `bytes`, reads integers with a point or 
 a double, rounds floats and times, and takes `true` for a number. All other mistakes are left to it.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from contextlib import suppress

@@ -5,8 +5,6 @@ changing an enum is always allowed, since neither changes the wire format.
 docs/reference/registry.md lists where the verdicts differ from Confluent's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Final

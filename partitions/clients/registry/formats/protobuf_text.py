@@ -5,8 +5,6 @@ descriptor. Messages always keep their order, since records identify them by the
 same reason, a map's entry message is written out if the descriptor has it before another message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Sequence
 from itertools import groupby
 from typing import Any, Final, NamedTuple

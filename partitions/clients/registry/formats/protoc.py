@@ -6,8 +6,6 @@ include folders for that name. Each import is replaced with a numbered alias, un
 gets the compiled dependency.
 """
 
-from __future__ import annotations
-
 import re
 import signal
 import subprocess

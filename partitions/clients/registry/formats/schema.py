@@ -1,7 +1,5 @@
 """Defines the interface that parsed Avro, Protobuf and JSON schemas have in common."""
 
-from __future__ import annotations
-
 import warnings
 from abc import ABC, abstractmethod
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Finds the brokers' HTTP admin ports, and reads their metrics."""
 
-from __future__ import annotations
-
 import os
 import ssl
 import time

@@ -5,8 +5,6 @@ queried over a separate connection, in the Kafka protocol, within a time limit: 
 controller and the voters.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Lists the registered brokers with their state and role, for `quorate broker list`."""
 
-from __future__ import annotations
-
 from typing import NotRequired, TypedDict
 
 from partitions.clients.kafka import ANY, Address, Client, ClientError, FailureStage

@@ -1,7 +1,5 @@
 """Asks every broker for its clients, and adds up each client's traffic."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple, TypedDict
 

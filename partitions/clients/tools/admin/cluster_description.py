@@ -1,8 +1,6 @@
 """Requests the cluster's brokers, topics and feature level from one broker, and raises the
 level."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from metadata.cluster.feature_levels import LEVEL_FEATURE, LEVEL_MAX

@@ -1,7 +1,5 @@
 """Requests the compaction of a topic, and watches the progress of its replicas."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Describes and changes settings of a running cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import NamedTuple, TypedDict

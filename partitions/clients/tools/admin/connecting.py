@@ -5,8 +5,6 @@
 An operation is a coroutine, so it also runs in simulation. `--timeout` is its `client.timeout_s`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress
 from dataclasses import replace

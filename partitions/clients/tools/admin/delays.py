@@ -1,7 +1,5 @@
 """Finds and creates delay topics, and lists the records that wait in them until they are due."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, NamedTuple, TypedDict

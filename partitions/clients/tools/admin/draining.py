@@ -1,7 +1,5 @@
 """Drains a broker: makes it hand over its leaderships, and waits until they have moved."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple
 

@@ -1,8 +1,6 @@
 """Maps Kafka's error codes to their names, and to the exceptions that commands raise (subclasses of
 `Failed`)."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from partitions.clients.kafka import ClientError

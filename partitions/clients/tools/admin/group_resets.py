@@ -1,7 +1,5 @@
 """Resets the offsets of consumer, share and streams groups, for the commands and the console."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 
 from metadata.input.text import hint

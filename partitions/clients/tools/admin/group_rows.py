@@ -1,7 +1,5 @@
 """Defines the rows that `admin.groups` returns. The commands print their fields as JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NotRequired, TypedDict, final
 

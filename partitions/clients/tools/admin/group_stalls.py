@@ -3,8 +3,6 @@
 What a broker cannot or may not tell is None. It never fails the description of a group.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from partitions.clients.kafka import (

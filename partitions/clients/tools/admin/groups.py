@@ -3,8 +3,6 @@
 The commands, the console and the debug bundle share these operations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from partitions.clients.kafka import (

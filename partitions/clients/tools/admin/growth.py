@@ -4,8 +4,6 @@ More partitions send most keys elsewhere. In a compacted topic, that takes the u
 delay topic grows with its target, since partition n delivers to partition n.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from metadata.cluster.acls import AclOperation

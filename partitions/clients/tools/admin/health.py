@@ -1,7 +1,5 @@
 """Evaluates the cluster's health from the brokers' responses (`broker_views`), without any I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TypedDict
 

@@ -1,7 +1,5 @@
 """Queries every broker for the replica sizes and the free space of its data directory."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Container, Iterable
 from typing import TypedDict

@@ -1,7 +1,5 @@
 """Reads and changes the levels of brokers' loggers, which only each broker itself knows."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from functools import partial
 from typing import TypedDict

@@ -3,8 +3,6 @@
 `partitions.clients.kafka.read_ends` has the rule.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Final, TypeVar
 

@@ -5,8 +5,6 @@ the embedded key-value store; there each broker responds with its own view, so t
 a leader can be described too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import TypedDict
 

@@ -1,7 +1,5 @@
 """Asks brokers which replicas are behind, and whether the cluster can do without a broker."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from partitions.clients.kafka import ANY, Address, Client, ClientError, Destination, NodeDestination

@@ -4,8 +4,6 @@ A delay topic holds records until they are due, and then produces them to a targ
 target topic refuses a record, the delay topic keeps it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple, TypedDict
 

@@ -1,7 +1,5 @@
 """Reads share groups' locked, redelivered and backed-off records from the leaders' metrics."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from partitions.clients.kafka import Client, ClientError, LeaderDestination, TopicPartition

@@ -1,8 +1,6 @@
 """Checks the Raft group of the brokers' embedded key-value store: its health, and which brokers it
 needs."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final, NamedTuple, TypedDict
 

@@ -1,8 +1,6 @@
 """Finds the topic whose schemas apply to a record. A delay topic, which forwards records when they
 are due, uses the schemas of the topic in which its records end up."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from metadata.cluster.acls import AclOperation

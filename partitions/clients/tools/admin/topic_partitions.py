@@ -1,7 +1,5 @@
 """Resolves arguments of the form `topic[:partition,...]`, and requests partitions' offsets."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping, Sequence
 from difflib import get_close_matches
 from typing import NamedTuple

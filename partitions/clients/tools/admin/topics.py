@@ -1,7 +1,5 @@
 """Describes, creates, deletes and trims topics, for the commands of `quorate topic`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final, NotRequired, TypedDict

@@ -1,8 +1,6 @@
 """Warns about topics with two replicas. That is a usual choice in Kafka, but here a partition needs
 a Raft majority, so it becomes unavailable when either replica is lost."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

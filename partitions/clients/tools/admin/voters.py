@@ -1,7 +1,5 @@
 """Adds and removes voters of the metadata quorum."""
 
-from __future__ import annotations
-
 from metadata.cluster.decisions.balance import has_majority
 from partitions.clients.kafka import CONTROLLER, Client
 from partitions.clients.tools.admin import health, store

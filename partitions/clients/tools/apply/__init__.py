@@ -5,5 +5,3 @@ settings there. `topics` and `schemas` compare these `declarations` with a clust
 `ApplyStep`s that are missing. `applying` takes the steps, and compares again until none is left.
 `overlapping` works on several declarations at the same time.
 """
-
-from __future__ import annotations

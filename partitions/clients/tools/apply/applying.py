@@ -1,8 +1,6 @@
 """Carries out `quorate apply`: creates and changes topics, group settings and schemas until a
 cluster matches what a file declares, and verifies the result."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import nullcontext
 from itertools import count, groupby

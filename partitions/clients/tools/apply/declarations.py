@@ -3,8 +3,6 @@
 A `location` is the file's name and the key of a declaration in it, for error messages.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Reads the file of `quorate apply`, and finds all mistakes that show without a cluster."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Validates or changes several declarations at the same time, as far as a quota allows."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection
 from typing import TypeVar
 

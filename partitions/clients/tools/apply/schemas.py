@@ -5,8 +5,6 @@ A registry cannot validate a schema whose references or compatibility level are 
 So new schemas are judged here, by the function that quorate's own registry uses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property, partial

@@ -1,8 +1,6 @@
 """Compares the groups and topics that a file of `quorate apply` declares with those of a cluster,
 and yields the changes to make. The cluster validates each change beforehand."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial

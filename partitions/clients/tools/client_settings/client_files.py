@@ -4,8 +4,6 @@ A misspelt name must not turn TLS off, or send a command to the default address.
 is refused if it resembles one of `GUARDED`, and is otherwise named in a warning.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Sequence

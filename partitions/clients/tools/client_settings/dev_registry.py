@@ -4,8 +4,6 @@ Commands would otherwise go to the default URL, which may be that of another clu
 URL is in a file beside the profiles, and is valid only while `quorate dev` holds the file's lock.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

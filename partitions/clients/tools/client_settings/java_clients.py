@@ -1,7 +1,5 @@
 """Translates the settings of Kafka's Java clients to those of librdkafka."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

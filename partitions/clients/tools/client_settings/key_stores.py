@@ -4,8 +4,6 @@ librdkafka and the commands' own connections then get the same PEM, in memory, w
 files have.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import warnings

@@ -3,8 +3,6 @@
 Each function raises ValueError with the reason.
 """
 
-from __future__ import annotations
-
 import _ssl
 import ctypes
 import os

@@ -4,8 +4,6 @@ Each profile is a JSON file that only its owner can read. The file `current-prof
 that commands use by default.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Resolves the variables of Kafka's `config.providers`, such as `${file:/etc/secrets:password}`."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Separates the settings of a schema registry's client from those of a Kafka client."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 

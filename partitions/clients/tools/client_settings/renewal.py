@@ -4,8 +4,6 @@ Only settings of TLS and SASL are taken over. A file that cannot be used, perhap
 half written, changes nothing until its next change.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -4,8 +4,6 @@ A setting that is not supported here is refused: without it, connections could b
 the user wants.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import ssl

@@ -4,8 +4,6 @@ Before one is created, `reach` tries the given addresses with our own client: li
 silently until the timeout, which is too long for a mistyped port.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import threading

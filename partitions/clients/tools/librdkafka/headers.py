@@ -1,7 +1,5 @@
 """Fetches record headers with our own client, when librdkafka cannot decode their names."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Tells the user why librdkafka cannot log in. By itself, it only retries in silence."""
 
-from __future__ import annotations
-
 import math
 import re
 import threading

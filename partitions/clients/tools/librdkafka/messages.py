@@ -1,7 +1,5 @@
 """Takes messages and watermarks from librdkafka's consumer."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

@@ -1,7 +1,5 @@
 """Notices that librdkafka's consumer has applied `auto.offset.reset` to an invalid position."""
 
-from __future__ import annotations
-
 import logging
 
 

@@ -4,8 +4,6 @@ librdkafka accepts a new password, but loads a certificate only when a client is
 consumer is replaced by one that continues where the first has stopped.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress

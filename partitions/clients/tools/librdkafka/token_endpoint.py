@@ -4,8 +4,6 @@ The libcurl in its wheel looks for Red Hat's file of CAs, which other systems do
 ignores SSL_CERT_FILE and SSL_CERT_DIR.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Generate a CA and the brokers' certificates for a cluster on this machine."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
 from typing import Final

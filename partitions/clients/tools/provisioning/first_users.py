@@ -1,7 +1,5 @@
 """Parses the users of `quorate storage format --add-scram`, in the format of Kafka's tool."""
 
-from __future__ import annotations
-
 import re
 import secrets
 from collections.abc import Callable, Sequence

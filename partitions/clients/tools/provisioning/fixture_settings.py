@@ -1,7 +1,5 @@
 """Checks the broker settings that a test gives to the pytest fixture."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Writes and reads a data directory's meta.properties for the commands that format."""
 
-from __future__ import annotations
-
 import secrets
 from pathlib import Path
 from typing import Any

@@ -4,8 +4,6 @@ Nothing here connects to a broker, or fails because of DNS. The settings may be 
 machine, and Kubernetes publishes names late.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import threading

@@ -3,8 +3,6 @@
 `quorate dev --secure` and the secure mode of the pytest fixture keep them in one `folder`.
 """
 
-from __future__ import annotations
-
 import secrets
 import tempfile
 from collections.abc import Mapping

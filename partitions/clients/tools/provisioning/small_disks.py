@@ -4,8 +4,6 @@ A server's settings keep 256 MiB free, and preallocate two segments of the write
 container's /tmp, brokers with those would start, and then refuse every write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from shutil import disk_usage

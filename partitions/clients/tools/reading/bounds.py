@@ -1,7 +1,5 @@
 """Looks up the offsets between which a read of a partition can find records."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ Each request runs in a thread, and all else in the caller's. While the caller wo
 at most one more is fetched from each broker. Batches are decompressed only as they are needed.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Reads the client settings that concern fetching, by librdkafka's names."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Sends the requests of Confluent's REST API that the commands and the console need."""
 
-from __future__ import annotations
-
 import re
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """Works out from the settings which schema registry a command uses, with TLS and credentials."""
 
-from __future__ import annotations
-
 import re
 import ssl
 from base64 import b64encode

@@ -3,8 +3,6 @@
 A decoded record's schema id may be of another registry, so only the name of its type is used.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache, cached_property, lru_cache
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Reads a user's schema file, and detects whether it is Avro, Protobuf or JSON Schema."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Final

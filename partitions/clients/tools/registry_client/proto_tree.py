@@ -1,7 +1,5 @@
 """Reads a folder of .proto files, and sorts them into an order in which they can be registered."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator, Sequence
 from graphlib import CycleError, TopologicalSorter

@@ -4,8 +4,6 @@ Such a *framed* value starts with a zero byte and the schema's id in four bytes.
 can put that prefix, or a byte 1 and the schema's GUID, into a header of the record instead.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 import time

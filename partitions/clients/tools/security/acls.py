@@ -1,7 +1,5 @@
 """Lists, adds and removes ACLs, and formats them for `quorate acl`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from enum import IntEnum

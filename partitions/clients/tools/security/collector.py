@@ -1,7 +1,5 @@
 """Collects the settings, ACLs, users and certificates that `quorate security check` evaluates."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Defines the facts about a cluster that `quorate security check` collects and evaluates."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from types import MappingProxyType

@@ -1,7 +1,5 @@
 """Finds out why the ACLs of groups would have no effect in a cluster. The module does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 

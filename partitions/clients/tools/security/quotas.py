@@ -3,8 +3,6 @@
 The client is imported late, because the command's help needs only the quotas' names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from math import inf
 from typing import TYPE_CHECKING, Final, NamedTuple, TypedDict

@@ -1,8 +1,6 @@
 """Has the rules of `quorate security check`. Each examines a cluster's settings, ACLs, users or
 certificates, and reports security gaps with advice. The module does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ Brokers store any text, as Kafka's do. An ACL that denies, but can match nothing
 protection. So a slip either gives the ACL that was meant, or an error.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Lists, sets and deletes users' SCRAM credentials. Mechanisms have their SASL names."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Iterable, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Decodes a topic's keys or values into one typed Arrow column, and reports those that fail."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from functools import lru_cache, partial

@@ -1,7 +1,5 @@
 """Fetches ranges of offsets, as Arrow columns of undecoded records."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import chain, compress
 from typing import Any, Final, NamedTuple

@@ -4,8 +4,6 @@ pandas writes the name of each dtype into the file, and cannot parse that of a n
 of JSON. So such columns are called `object` there, which is how pandas reads them.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pandas

@@ -4,8 +4,6 @@ JSON text has quotes, so a comparison with it finds nothing, and numbers in it s
 Whatever made a field JSON, its use gives a warning or is refused.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Keeps only the latest value of each key, in two passes, so that only keys stay in memory."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 

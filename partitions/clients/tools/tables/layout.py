@@ -1,7 +1,5 @@
 """Combines the schema versions and event types of a topic's keys or values into one Arrow type."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 from functools import reduce
 from typing import Final

@@ -1,7 +1,5 @@
 """Defines the options for reading a topic as a table, and the errors for unreadable records."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Runs a query in DuckDB, inside this process, with the topics that it names as tables."""
 
-from __future__ import annotations
-
 import re
 import threading
 from collections.abc import Callable, Iterator, Mapping

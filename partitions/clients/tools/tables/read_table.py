@@ -1,7 +1,5 @@
 """Implements `quorate.read_table`, which gives programs a topic as an Arrow table."""
 
-from __future__ import annotations
-
 import os
 import time
 import warnings

@@ -1,7 +1,5 @@
 """Rewrites the nested values of a DuckDB result, so that an output format can hold them exactly."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Finds the decoder for each key or value that carries a schema id of the registry."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator
 from contextlib import suppress

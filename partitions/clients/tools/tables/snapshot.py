@@ -1,8 +1,6 @@
 """Decides which of a topic's records belong to a table. The offset ranges are fixed once, so that
 sampling and every later read of the table see the same records."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final

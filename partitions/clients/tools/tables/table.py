@@ -1,7 +1,5 @@
 """Presents a topic as a stream of Arrow record batches, with a row for each record."""
 
-from __future__ import annotations
-
 import re
 import warnings
 from collections.abc import Callable, Iterable, Iterator

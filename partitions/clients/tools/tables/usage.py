@@ -3,8 +3,6 @@
 In doubt, a query counts as using every column.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """Consoles for simulated brokers, and for real ones with a browser."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.browser import chromium

@@ -1,7 +1,5 @@
 """A console in this process, for simulated brokers; and one of `quorate dev`."""
 
-from __future__ import annotations
-
 import html
 import json
 import math

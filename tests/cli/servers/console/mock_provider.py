@@ -1,7 +1,5 @@
 """A small OpenID provider on loopback, whose responses a test can spoil."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import secrets

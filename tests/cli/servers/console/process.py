@@ -1,7 +1,5 @@
 """`quorate console` as a process."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Something for every page to show, made with a client of simulated or of real brokers."""
 
-from __future__ import annotations
-
 from cli.commands.queue.main import _create as create_queue
 from cli.servers.console.records.sending import send
 from partitions.clients.kafka import (

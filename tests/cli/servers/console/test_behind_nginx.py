@@ -1,7 +1,5 @@
 """Schemas, brokers, sorting and local time in a real browser, below a path of a real nginx."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The console of `quorate dev` in Chromium: failures of brokers, logins and foreign pages."""
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

@@ -1,7 +1,5 @@
 """The pages of clients, against simulated brokers."""
 
-from __future__ import annotations
-
 import pytest
 from markupsafe import escape
 

@@ -1,7 +1,5 @@
 """The overview and the picture of consensus, with simulated brokers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

@@ -1,7 +1,5 @@
 """`quorate console`, and the console of `quorate dev`, as processes."""
 
-from __future__ import annotations
-
 import json
 import ssl
 

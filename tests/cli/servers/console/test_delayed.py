@@ -1,7 +1,5 @@
 """Waiting records on the pages of topics and queues."""
 
-from __future__ import annotations
-
 from cli.records.partitioners import PARTITIONERS
 from cli.servers.console import paging
 from cli.servers.console.routes import url

@@ -1,7 +1,5 @@
 """The page Delayed in Chromium: records are cancelled, retried and dropped."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.kafka import TopicPartition, configs, records, topics

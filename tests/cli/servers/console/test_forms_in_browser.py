@@ -1,7 +1,5 @@
 """In a real browser, a page acts on what it has shown, and says when that is out of date."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from typing import NamedTuple

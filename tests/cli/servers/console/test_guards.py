@@ -1,7 +1,5 @@
 """What stands before every view: sessions, forged requests, confirmation and errors."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from types import SimpleNamespace
 from urllib.parse import urlencode

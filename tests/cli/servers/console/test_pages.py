@@ -1,7 +1,5 @@
 """The pages of topics, records, groups and access, against simulated brokers."""
 
-from __future__ import annotations
-
 import html
 import io
 import json

@@ -1,7 +1,5 @@
 """Topics, records and groups in a real browser, against three real brokers."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

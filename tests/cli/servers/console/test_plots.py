@@ -1,7 +1,5 @@
 """From samples to lines."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """The page of a queue in a real browser, against real brokers."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Searches in logs of every shape, against a plain list of their records."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 

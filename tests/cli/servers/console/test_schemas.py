@@ -1,7 +1,5 @@
 """Records are shown by their schema, which is asked for as the user."""
 
-from __future__ import annotations
-
 import gc
 import json
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """Single sign-on, with a mock provider on loopback and a simulated broker."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

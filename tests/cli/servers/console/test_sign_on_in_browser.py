@@ -1,7 +1,5 @@
 """Single sign-on in Chromium, with a real provider, a real broker, and ACLs for groups."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """A form acts on what its page has shown, whatever has happened since."""
 
-from __future__ import annotations
-
 import pytest
 
 from cli.servers.console.views import delays as delay_views

@@ -1,7 +1,5 @@
 """The pages of the store, for a store in this process."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

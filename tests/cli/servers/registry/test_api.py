@@ -1,7 +1,5 @@
 """The REST API on simulated brokers: routes, Confluent's codes, refusals, permissions."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """The cache of permissions, on real sockets to a scripted broker."""
 
-from __future__ import annotations
-
 from contextlib import closing, suppress
 
 import trio

@@ -1,7 +1,5 @@
 """Runs what serves HTTP against simulated brokers, without sockets."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any, NamedTuple

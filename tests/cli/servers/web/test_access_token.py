@@ -1,7 +1,5 @@
 """A server with credentials of its own lends them only to those who have its token."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from contextlib import closing
 from dataclasses import replace

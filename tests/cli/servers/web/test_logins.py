@@ -1,7 +1,5 @@
 """Credentials become clients, with simulated brokers."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 
 import pytest

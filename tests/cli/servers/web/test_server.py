@@ -1,7 +1,5 @@
 """The HTTP server over real sockets, and the options of its port."""
 
-from __future__ import annotations
-
 import json
 import socket
 import ssl

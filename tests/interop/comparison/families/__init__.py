@@ -1,7 +1,5 @@
 """The sequences, by subject."""
 
-from __future__ import annotations
-
 from tests.interop.comparison.families import (
     admin,
     broker_down,

@@ -1,7 +1,5 @@
 """What is made while broker 3 of three is down, and the cluster chooses the replicas."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

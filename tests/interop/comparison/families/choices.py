@@ -1,7 +1,5 @@
 """Random choices that are mostly right."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """Fetch: offsets, limits, epochs, waiting and sessions. `transactions` has the isolation levels."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Producers with ids: sequence numbers, duplicates and epochs."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """ListOffsets, DeleteRecords, OffsetForLeaderEpoch and DescribeProducers."""
 
-from __future__ import annotations
-
 from random import Random
 
 from partitions.protocol.wire import ApiKey

@@ -1,7 +1,5 @@
 """Batches, and the requests about a topic's partitions that several families send."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -3,8 +3,6 @@
 Null records are not sent: Kafka never responds to them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Any

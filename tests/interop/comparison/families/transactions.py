@@ -1,7 +1,5 @@
 """Transactions of both versions (KIP-890): in order, out of order, fenced and timed out."""
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import partial
 from random import Random

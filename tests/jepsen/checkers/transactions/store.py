@@ -1,7 +1,5 @@
 """Histories of transactions on lists: short ones as text, and long ones of simulated stores."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from random import Random

@@ -1,7 +1,5 @@
 """Cycles of dependencies that do not come from lists."""
 
-from __future__ import annotations
-
 from random import Random
 
 from jepsen.checkers.transactions.cycles import components, find

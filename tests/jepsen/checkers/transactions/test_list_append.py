@@ -1,7 +1,5 @@
 """Each anomaly in the shortest history that has it, and in the most similar one that does not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import combinations, permutations
 from random import Random

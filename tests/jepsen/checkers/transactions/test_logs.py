@@ -1,7 +1,5 @@
 """Cycles. Other anomalies that `queue` finds in transactions are tested there."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen.checkers.transactions.logs import judge

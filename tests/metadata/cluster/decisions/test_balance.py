@@ -1,7 +1,5 @@
 """Plans that even out replicas, bytes, traffic and preferred leaders."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from itertools import permutations

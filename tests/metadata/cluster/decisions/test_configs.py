@@ -1,7 +1,5 @@
 """Changing configurations: lists, what stays, and sentences that help."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Setting and deleting the credentials of users."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.codec import decode_entry, encode_entry

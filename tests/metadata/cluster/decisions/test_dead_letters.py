@@ -1,7 +1,5 @@
 """Who becomes the owner of a share group's dead letters."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster import records as r

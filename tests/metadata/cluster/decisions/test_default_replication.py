@@ -1,7 +1,5 @@
 """Which brokers count towards the default replication factor."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

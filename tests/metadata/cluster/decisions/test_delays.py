@@ -1,7 +1,5 @@
 """The controller's rules for delay topics."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.decisions import (

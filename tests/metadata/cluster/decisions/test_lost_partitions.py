@@ -1,7 +1,5 @@
 """Recreating partitions whose only replica is lost."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

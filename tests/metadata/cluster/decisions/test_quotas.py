@@ -1,7 +1,5 @@
 """Setting and removing quotas of clients."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

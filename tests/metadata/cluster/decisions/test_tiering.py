@@ -1,7 +1,5 @@
 """The rules of tiered storage's settings."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

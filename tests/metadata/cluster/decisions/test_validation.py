@@ -1,7 +1,5 @@
 """What may be proposed can be applied, saved in a snapshot and loaded."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster import codec

@@ -1,7 +1,5 @@
 """Who may get a vote in the metadata quorum, and who may lose it."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.decisions import (

@@ -1,7 +1,5 @@
 """An active controller whose metadata group does what the test says."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A broker's heartbeats while the controller moves."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import cbor2

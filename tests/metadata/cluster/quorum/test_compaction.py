@@ -1,7 +1,5 @@
 """What a voter's snapshot stands for."""
 
-from __future__ import annotations
-
 from metadata.cluster.image import decode_snapshot
 from metadata.cluster.quorum.replica import MetadataReplica
 from tests.metadata.cluster.quorum.voters import TEN, Step, Voter, entries

@@ -1,7 +1,5 @@
 """The controller moves to a voter with more connections, if that is still a voter then."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """Arguments of the wrong shape: INVALID_REQUEST, nothing decided, one log line, no exception."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """In a large cluster, a leader's row reaches every broker, and none of them very often."""
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import partial
 from itertools import combinations

@@ -1,7 +1,5 @@
 """The controller's answers that need no entry: when they are certain, and what if they are not."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

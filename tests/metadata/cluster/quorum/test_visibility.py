@@ -1,7 +1,5 @@
 """Questions about new topics, from brokers that are broken or ask too much."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

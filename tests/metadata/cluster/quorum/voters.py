@@ -1,7 +1,5 @@
 """A voter with a real log."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 

@@ -1,7 +1,5 @@
 """What the settings of a listener with authentication must have."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings import load_settings

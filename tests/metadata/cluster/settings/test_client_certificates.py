@@ -1,7 +1,5 @@
 """`ssl.client.auth=required` is enforced or refused."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings import InvalidSettings, load_settings

@@ -1,7 +1,5 @@
 """The users of PLAIN in `sasl.jaas.config`."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings.authentication import PLAIN_MODULE, plain_passwords

@@ -1,7 +1,5 @@
 """Patterns in rules for principals. The expected values are those of Java 17."""
 
-from __future__ import annotations
-
 from unittest.mock import DEFAULT, Mock
 
 import pytest

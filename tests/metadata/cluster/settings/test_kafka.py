@@ -4,8 +4,6 @@
 those that it marks as internal): whose setting, name, type, default.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

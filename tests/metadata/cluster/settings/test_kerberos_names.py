@@ -1,7 +1,5 @@
 """User names from Kerberos principals."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings.authentication import NameRules

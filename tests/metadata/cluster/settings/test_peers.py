@@ -1,7 +1,5 @@
 """Which ports of a broker may be open."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings import consistency

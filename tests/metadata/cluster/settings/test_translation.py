@@ -1,7 +1,5 @@
 """The settings of Kafka's brokers, as their users write them."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings import InvalidSettings, load_settings

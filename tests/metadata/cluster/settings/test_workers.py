@@ -1,7 +1,5 @@
 """Several brokers on one machine: what differs between them, and what cannot run."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings.loading import BrokerSettings, InvalidSettings, load_settings

@@ -1,7 +1,5 @@
 """The same random requests over gRPC to etcd and to a store's port get the same answers."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Questions to all members of a store."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

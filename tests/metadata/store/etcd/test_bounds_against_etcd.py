@@ -1,7 +1,5 @@
 """Large ranges, watches from later revisions, limits and probes are answered as by etcd 3.6."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from http.client import HTTPConnection

@@ -1,7 +1,5 @@
 """Every method at a member that has lost its majority, in etcd and in the store."""
 
-from __future__ import annotations
-
 import json
 import threading
 from concurrent.futures import ThreadPoolExecutor

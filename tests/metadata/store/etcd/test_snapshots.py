@@ -1,7 +1,5 @@
 """Snapshot files of etcd: what is written can be read, and nothing damaged is."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from hashlib import sha256

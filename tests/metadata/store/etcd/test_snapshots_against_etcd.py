@@ -1,7 +1,5 @@
 """A store and a real etcd continue from each other's snapshots."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """A member to try things on."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

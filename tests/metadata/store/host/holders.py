@@ -5,8 +5,6 @@
 says each use of the lock, and which token it has lost. All of them write into one pipe.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

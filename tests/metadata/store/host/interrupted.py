@@ -7,8 +7,6 @@ soon after. `signals` sends a real signal at a seeded time. Each trial prints a 
 programs are forked from this process, which has imported everything and has no threads.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

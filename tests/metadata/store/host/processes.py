@@ -5,8 +5,6 @@
 opens a store, says `open`, and stays; or it says with which error that has ended.
 """
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Programs that use a store at random, and write down what they saw for `judging`."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from math import inf

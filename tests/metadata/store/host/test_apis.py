@@ -1,7 +1,5 @@
 """The same programs on trio, on asyncio and in a thread, as a member and as a client."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import threading

@@ -1,7 +1,5 @@
 """Every public argument and option is checked at the call, and a mistake ends with that call."""
 
-from __future__ import annotations
-
 import inspect
 import math
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Tasks that run beside a block."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

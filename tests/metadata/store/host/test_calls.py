@@ -1,7 +1,5 @@
 """The time-outs of a store's calls, which share one timer."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

@@ -1,7 +1,5 @@
 """A client whose member does not answer, and a member whose client makes no sense."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from socket import socketpair
 

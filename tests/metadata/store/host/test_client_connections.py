@@ -1,7 +1,5 @@
 """Bursts of connections to the ports of a store."""
 
-from __future__ import annotations
-
 import socket
 from contextlib import ExitStack
 from select import select

@@ -1,7 +1,5 @@
 """A running store is copied into another one."""
 
-from __future__ import annotations
-
 from metadata.store import snapshots
 from metadata.store.host import copying
 from metadata.store.host.client import connect

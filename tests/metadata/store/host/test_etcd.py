@@ -1,7 +1,5 @@
 """etcd's API on the port of a real member."""
 
-from __future__ import annotations
-
 import json
 import socket
 import time

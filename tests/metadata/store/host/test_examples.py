@@ -1,7 +1,5 @@
 """The store's examples in docs/examples: three processes of each, and each is killed in turn."""
 
-from __future__ import annotations
-
 import queue
 import re
 import signal

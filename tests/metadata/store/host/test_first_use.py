@@ -1,7 +1,5 @@
 """What programs run into at first either works, or has an error that names the cause."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A member opens again after a write without space, and after nothing else."""
 
-from __future__ import annotations
-
 import errno
 import gc
 import itertools

@@ -1,7 +1,5 @@
 """The store in somebody's process: it can be cancelled, says why it ended, and survives forks."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

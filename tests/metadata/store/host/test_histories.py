@@ -4,8 +4,6 @@ Programs, `Store`, locks and leases are what runs in production; time, network a
 virtual.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from copy import copy

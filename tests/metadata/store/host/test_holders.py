@@ -1,7 +1,5 @@
 """What a running holder can rely on, through every API, as a client and as a member."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from uuid import uuid4
 

@@ -1,7 +1,5 @@
 """No exception at any line of a busy member is worse for its data than a crash."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

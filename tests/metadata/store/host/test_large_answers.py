@@ -1,7 +1,5 @@
 """Large answers over real connections: the store's own protocol, gRPC and the gateway."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The exception of a signal handler leaves no lock held that the member's thread needs."""
 
-from __future__ import annotations
-
 import sys
 from _thread import RLock
 from itertools import count

@@ -1,7 +1,5 @@
 """Locks for those who do not wait for as long as it takes."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

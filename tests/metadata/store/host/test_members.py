@@ -1,7 +1,5 @@
 """Members as processes: how a store begins, and how members come and go."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import AsyncIterator
 from itertools import permutations

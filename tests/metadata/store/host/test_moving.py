@@ -1,7 +1,5 @@
 """A member's address changes, and opening it at another one never passes silently."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack, asynccontextmanager
 
 import pytest

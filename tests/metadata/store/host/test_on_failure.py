@@ -1,7 +1,5 @@
 """A member that ends tells its program. Here it ends because its directory is moved."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

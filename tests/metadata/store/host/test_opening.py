@@ -1,7 +1,5 @@
 """Members that meet in one process: what keeps them apart, and what does not."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Conditions, shared leases, pages and updates, on virtual time, and their mutants."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

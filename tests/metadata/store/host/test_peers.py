@@ -1,7 +1,5 @@
 """Where the others are, from one start to the next."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from socket import create_server
 

@@ -1,7 +1,5 @@
 """A holder that releases its lock early has not lost it."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Stores that wait to open share one handler of each signal, and leave none behind."""
 
-from __future__ import annotations
-
 import signal
 from itertools import permutations
 

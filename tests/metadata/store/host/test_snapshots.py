@@ -1,7 +1,5 @@
 """Saving a store that runs, and opening what was restored."""
 
-from __future__ import annotations
-
 import gc
 import os
 import stat

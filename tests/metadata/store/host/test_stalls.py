@@ -1,7 +1,5 @@
 """A client leaves a member that responds but cannot serve, and no other. Time is virtual."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

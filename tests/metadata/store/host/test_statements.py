@@ -1,7 +1,5 @@
 """A lock ends with its `with` statement, wherever an exception leaves that, and never before."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import sys

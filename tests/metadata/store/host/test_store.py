@@ -1,7 +1,5 @@
 """What programs call, against members that run in this process: on trio, in threads, on asyncio."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import math

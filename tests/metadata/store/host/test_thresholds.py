@@ -1,8 +1,6 @@
 """Sizes and numbers of keys are walked across each constant at which the store changes its way,
 through every API that writes or reads them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing

@@ -1,7 +1,5 @@
 """tooz's own tests of a driver, against three members of ours."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

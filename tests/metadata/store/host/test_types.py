@@ -1,7 +1,5 @@
 """mypy accepts the documented uses of the three APIs, and finds mistakes in them."""
 
-from __future__ import annotations
-
 import inspect
 import os
 import re

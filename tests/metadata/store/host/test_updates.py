@@ -1,7 +1,5 @@
 """Programs wait for a view's changes and for an election's leaders."""
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 

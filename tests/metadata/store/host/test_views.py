@@ -1,7 +1,5 @@
 """A view is current, or says that it is not."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

@@ -1,7 +1,5 @@
 """Watches whose callers do not wait for every event until it comes."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import signal

@@ -1,7 +1,5 @@
 """`Store` as programs call it, on members whose time, network and disks are virtual."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from math import ceil, inf
 from random import Random

@@ -1,7 +1,5 @@
 """The store's real client, connected to virtual members over the virtual network."""
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import partial
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Certificates of a store's members and clients, as files."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

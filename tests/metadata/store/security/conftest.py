@@ -1,7 +1,5 @@
 """Cheap hashes."""
 
-from __future__ import annotations
-
 import pytest
 
 

@@ -1,7 +1,5 @@
 """The same random requests of several users get the same answers from etcd 3.6 and from a store."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path

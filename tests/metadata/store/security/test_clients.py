@@ -1,7 +1,5 @@
 """Authentication over sockets: the library, the commands, and the gateway."""
 
-from __future__ import annotations
-
 import io
 import json
 import ssl

@@ -1,7 +1,5 @@
 """The tests of authentication notice when one of its rules is left out."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

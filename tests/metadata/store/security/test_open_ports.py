@@ -1,7 +1,5 @@
 """A store on a network is never open by omission, and can get a secret while it runs."""
 
-from __future__ import annotations
-
 import inspect
 
 import pytest

@@ -1,7 +1,5 @@
 """Users, roles and permissions in the replicated state."""
 
-from __future__ import annotations
-
 from itertools import product
 from typing import Any
 

@@ -1,7 +1,5 @@
 """No request of either protocol gets round authentication."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

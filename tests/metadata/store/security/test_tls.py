@@ -1,7 +1,5 @@
 """TLS and secrets of a store's ports: who connects, and as what."""
 
-from __future__ import annotations
-
 import json
 import ssl
 from collections.abc import AsyncIterator

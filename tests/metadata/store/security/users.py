@@ -1,7 +1,5 @@
 """A virtual store with users, and clients of both its protocols."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

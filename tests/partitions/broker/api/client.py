@@ -1,7 +1,5 @@
 """A client without a socket: encodes requests into a KafkaSession, decodes what it answers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """A broker of plain objects: a clock that stands still, and replicas whose commits tests decide."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import replace

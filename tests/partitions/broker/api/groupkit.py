@@ -1,7 +1,5 @@
 """A broker of fakes that coordinates groups: one that has a member, and one that has none."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """An ordinary request of every API that is served, and a broker that can answer them all."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Request bodies, short to write."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from partitions.protocol import wire

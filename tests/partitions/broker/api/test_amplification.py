@@ -1,7 +1,5 @@
 """What is asked about a thousand times is told once: answers stay as small as their questions."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Without KIP-890, an EndTxn that was delayed does not end its producer's next transaction."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.coordinators.transactions.connections import TransactionConnections

@@ -1,7 +1,5 @@
 """Transaction coordinators that may have been replaced: paused for a while, or cut off."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.coordinators.runtime.open_changes import Producer

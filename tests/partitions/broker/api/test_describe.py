@@ -1,7 +1,5 @@
 """Log dirs, the quorum, pages of topics, producers, reassignments, the cluster: every error too."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """docs/reference/apis.md says what the registry, the schemas and the code say."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A coordinator that raises answers its waiting requests, and writes nothing more."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 
 import pytest

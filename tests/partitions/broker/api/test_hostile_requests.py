@@ -1,8 +1,6 @@
 """What hostile or broken clients may send to each API in every version: it is answered, or ends its
 own connection with one line in the log."""
 
-from __future__ import annotations
-
 import tracemalloc
 from collections.abc import Iterator
 from typing import Any

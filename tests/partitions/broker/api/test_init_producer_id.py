@@ -1,7 +1,5 @@
 """InitProducerId with a transactional id, while its last transaction ends slowly."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.replicas.interface import AppendOutcome

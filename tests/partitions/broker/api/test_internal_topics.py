@@ -1,7 +1,5 @@
 """The brokers' own topics: read by anybody, changed by no client."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

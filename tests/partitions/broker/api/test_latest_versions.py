@@ -1,7 +1,5 @@
 """What is served so that tools take the broker for Kafka 4.4."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.api.framework.topic_patterns import ALPHABET_MAX, matching_ids

@@ -1,7 +1,5 @@
 """Ids of groups and transactions are hashed, and written to a log: their length has a limit."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.coordinators.runtime.coordinators import ID_BYTES_MAX

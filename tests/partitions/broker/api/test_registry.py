@@ -1,7 +1,5 @@
 """The list of APIs, and that each of them answers in every version it advertises."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The request log says what clients asked and got, within bounds, and without their data."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Versions in which topics are named by id alone: Produce 13, OffsetCommit and OffsetFetch 10."""
 
-from __future__ import annotations
-
 import gc
 from typing import Any
 

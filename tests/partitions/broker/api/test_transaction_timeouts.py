@@ -1,7 +1,5 @@
 """Requests about a transaction whose outcome is not known in time are repeated by their clients."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.protocol.errors import ErrorCode

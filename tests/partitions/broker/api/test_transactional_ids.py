@@ -1,7 +1,5 @@
 """Requests that name transactional ids, or list them."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.coordinators.transactions.transaction import TransactionStatus

@@ -1,7 +1,5 @@
 """Handlers name the types of their messages, so that mypy checks every field."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

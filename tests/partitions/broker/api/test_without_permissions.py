@@ -1,8 +1,6 @@
 """A client without permissions learns nothing: a broker with topics, groups and transactions
 answers it like one that has none, whatever it asks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import chain
 from typing import Any

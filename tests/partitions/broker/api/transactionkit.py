@@ -1,7 +1,5 @@
 """Requests of a transactional producer to a broker of fakes, which coordinates its transaction."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from partitions.broker.coordinators.runtime.state import StateChange

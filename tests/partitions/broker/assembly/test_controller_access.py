@@ -1,7 +1,5 @@
 """What another broker answers as the controller is checked before it is believed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The parts of the budget of descriptors fit in the limit, whatever it is."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings import load_settings

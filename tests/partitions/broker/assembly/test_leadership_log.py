@@ -1,7 +1,5 @@
 """Lines in the log about who leads: one per change, none in between."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from types import SimpleNamespace
 from typing import Any

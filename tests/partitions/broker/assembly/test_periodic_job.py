@@ -1,7 +1,5 @@
 """A job at an interval that may change."""
 
-from __future__ import annotations
-
 from partitions.broker.assembly.log_cleaning import PeriodicJob
 from tests.partitions.broker.api.fakes import ManualReactor
 

@@ -1,7 +1,5 @@
 """An engine that stands still ends its process; one that is late, paused or slow does not."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

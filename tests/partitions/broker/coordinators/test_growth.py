@@ -1,7 +1,5 @@
 """No step of a coordinator grows with the groups, transactional ids or states that it has."""
 
-from __future__ import annotations
-
 from partitions.broker.coordinators.groups import records
 from partitions.broker.coordinators.groups.coordinator import SLICE_GROUPS
 from partitions.broker.coordinators.groups.offsets import OffsetCommitter

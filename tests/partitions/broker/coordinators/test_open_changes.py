@@ -1,7 +1,5 @@
 """Changes of open transactions; `groups.test_loading` compares them with the log."""
 
-from __future__ import annotations
-
 from partitions.broker.coordinators.runtime.open_changes import OpenChanges
 from partitions.broker.coordinators.runtime.state import StateChange
 

@@ -3,8 +3,6 @@
 Those of offsets, and of classic, consumer and streams groups, are in the tests of their folders.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -1,7 +1,5 @@
 """An index on a real log and a virtual disk, beside a plain model of the waiting records."""
 
-from __future__ import annotations
-
 from random import Random
 
 from partitions.broker.delays.batches import stamp_times

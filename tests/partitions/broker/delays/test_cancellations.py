@@ -1,8 +1,6 @@
 """The control entries of cancellations lose none that is needed, and cost the same however many
 there are."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """The index of waiting records, against a plain model."""
 
-from __future__ import annotations
-
 import errno
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """The staircase of done records."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

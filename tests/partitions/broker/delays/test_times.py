@@ -1,7 +1,5 @@
 """Due times from headers, for one record and in batches."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """A parser of Prometheus' text format that forgives nothing."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """What operators are told of partitions that cannot be compacted."""
 
-from __future__ import annotations
-
 from partitions.broker.ops.collector import TABLE
 from partitions.broker.ops.compaction import rows
 from partitions.broker.storage.compaction.job import CompactionFailure

@@ -1,7 +1,5 @@
 """docs/reference/metrics.md is the table."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from docs.generators.metrics import document

@@ -1,7 +1,5 @@
 """Rows as text, in both formats."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """The verdict of /readyz."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

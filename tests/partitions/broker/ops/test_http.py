@@ -1,7 +1,5 @@
 """Requests from clients that are not trusted."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st

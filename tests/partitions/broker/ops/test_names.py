@@ -1,7 +1,5 @@
 """What the admin port tells a client that it does not know."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 

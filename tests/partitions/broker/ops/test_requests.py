@@ -1,7 +1,5 @@
 """What sessions count of their requests."""
 
-from __future__ import annotations
-
 from partitions.broker.ops.requests import RequestCounters, api_name
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode

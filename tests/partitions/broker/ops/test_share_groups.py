@@ -1,7 +1,5 @@
 """What a scrape says about groups whose partitions the broker assigns."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The directory of a single broker with topics of every kind, to be damaged and salvaged."""
 
-from __future__ import annotations
-
 from functools import cache
 from random import Random
 

@@ -1,7 +1,5 @@
 """Directories of brokers that were stopped, made by whole brokers in simulation."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from functools import cache
 from pathlib import Path

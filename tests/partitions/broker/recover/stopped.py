@@ -1,7 +1,5 @@
 """A broker with ten acknowledged batches, most of them after its checkpoint."""
 
-from __future__ import annotations
-
 from functools import cache
 from random import Random
 

@@ -1,7 +1,5 @@
 """Forcing a group: what is on the disk afterwards, what is refused, and every crash in between."""
 
-from __future__ import annotations
-
 import json
 from random import Random
 

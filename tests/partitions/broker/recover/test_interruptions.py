@@ -1,7 +1,5 @@
 """Every recovery can be interrupted and repeated."""
 
-from __future__ import annotations
-
 from functools import partial
 from random import Random
 

@@ -1,7 +1,5 @@
 """A recovery looks before it changes anything, and takes nothing for lost that is out of reach."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from contextlib import contextmanager, suppress

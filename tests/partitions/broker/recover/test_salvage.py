@@ -1,7 +1,5 @@
 """A damaged partition without a healthy copy keeps all its intact records, at their offsets."""
 
-from __future__ import annotations
-
 from functools import partial
 from random import Random
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """A start copies the end of the write-ahead log, with the payloads that it refers to."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

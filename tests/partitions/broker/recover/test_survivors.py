@@ -1,7 +1,5 @@
 """More than one survivor: whose copy is best, and how the others are brought along."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Forced recovery of a partition that has a remote tier."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.recover.copies import AHEAD_OF_ITS_LOG

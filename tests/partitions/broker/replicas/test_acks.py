@@ -1,7 +1,5 @@
 """`acks=1` is answered when the record is committed, unless the broker behaves as Kafka does."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.replicas.interface import AppendOutcome

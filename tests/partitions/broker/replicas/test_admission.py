@@ -1,7 +1,5 @@
 """The table of kinds and states, as the controller, the replicas and the copier read it."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.decisions.kinds import check_kind

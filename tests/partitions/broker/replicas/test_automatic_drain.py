@@ -1,7 +1,5 @@
 """When a starved broker, or one whose appends do not arrive, leaves the leading to others."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from random import Random

@@ -1,7 +1,5 @@
 """Which partition is compacted, and what happens when that fails."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import nullcontext
 from types import SimpleNamespace

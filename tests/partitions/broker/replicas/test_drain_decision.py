@@ -1,7 +1,5 @@
 """`decide`, over sequences of troubles: all of them for three brokers, and drawn ones for five."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 from itertools import product
 from random import Random

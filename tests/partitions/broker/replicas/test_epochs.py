@@ -1,7 +1,5 @@
 """A partition's leader epoch is a term, from the moment that the term is confirmed."""
 
-from __future__ import annotations
-
 from partitions.testing import SimCluster
 from raftlog.ready import SoftState
 from raftlog.types import Role

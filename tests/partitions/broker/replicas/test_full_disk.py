@@ -1,7 +1,5 @@
 """Produces end before the disk is full, and come back; replication goes on a little longer."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """What a replica remembers of its log's gaps. `sim/test_gaps.py` has the reads of real logs."""
 
-from __future__ import annotations
-
 from partitions.broker.replicas.gaps import GapReader
 from partitions.protocol.records import Record, build_batch, parse_header
 

@@ -1,7 +1,5 @@
 """The last entries of an offline replica survive whatever happens around its mark."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Handing over leaderships: what asks and answers of other brokers may be."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

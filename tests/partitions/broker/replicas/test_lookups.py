@@ -1,7 +1,5 @@
 """Look-ups by time and epoch through a replica: nothing uncommitted is ever named."""
 
-from __future__ import annotations
-
 from partitions.broker.replicas.interface import NO_EPOCH, TimestampedOffset
 from partitions.testing import SimCluster
 from raftlog.types import EntryKind

@@ -1,7 +1,5 @@
 """Leaderships go back to preferred replicas after a failure, a bounded number at a time."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """A topic deleted while its files are being synced, and the states that replicas pass through."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.replicas.directories import partition_directories

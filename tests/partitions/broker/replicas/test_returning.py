@@ -1,7 +1,5 @@
 """Which offline replicas return at a start: the rules of `raftlog.engine.returning`."""
 
-from __future__ import annotations
-
 import errno
 import os
 from contextlib import contextmanager

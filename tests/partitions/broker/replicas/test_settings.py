@@ -1,7 +1,5 @@
 """Settings of the broker that reach replicas and the metadata log."""
 
-from __future__ import annotations
-
 from metadata.cluster.quorum.replica import MetadataReplica
 from partitions.testing import SimCluster
 from tests.partitions.broker.storage.kit import batch

@@ -1,7 +1,5 @@
 """When syncs count as slow, and who hands over its leaderships then."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.replicas.draining.decision import (

@@ -1,7 +1,5 @@
 """A disk is full when any file system of the broker's folders lacks bytes or inodes."""
 
-from __future__ import annotations
-
 import os
 from random import Random
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Mutants of the rules for groups in ACLs, each with the name of the test that must catch it."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import cache
 

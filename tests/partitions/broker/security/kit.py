@@ -1,7 +1,5 @@
 """A broker with real logins by tokens and LDAP, and real ACLs."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The index of ACLs decides like a plain evaluation of all ACLs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from random import Random
 from typing import NamedTuple

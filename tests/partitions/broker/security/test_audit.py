@@ -1,7 +1,5 @@
 """The audit log: who did what, and no flood of lines."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Principals from certificates: the expected names were written by Kafka 4.4 and Java 17."""
 
-from __future__ import annotations
-
 import ssl
 from datetime import UTC, datetime, timedelta
 

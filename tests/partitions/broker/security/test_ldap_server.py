@@ -1,7 +1,5 @@
 """What the broker asks an LDAP server."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import ldap3

@@ -1,7 +1,5 @@
 """A name is one person, and only for as long as the directory knows them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

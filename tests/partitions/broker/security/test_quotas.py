@@ -1,7 +1,5 @@
 """Quotas of clients on a virtual clock: who has which, and what each gets over time."""
 
-from __future__ import annotations
-
 from heapq import heappop, heappush
 from itertools import product
 

@@ -3,8 +3,6 @@
 The tests of rules take no fixtures, so that they can be run again with a mutant.
 """
 
-from __future__ import annotations
-
 import pytest
 from structlog.testing import capture_logs
 

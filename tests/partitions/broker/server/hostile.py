@@ -1,8 +1,6 @@
 """Frames that a hostile or broken client may send, by seed: requests of every API that is served,
 as they should be or spoiled, and bytes that are nothing at all."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Iterator
 from random import Random

@@ -1,7 +1,5 @@
 """Frames of every kind that a client may get wrong, into one session after the other."""
 
-from __future__ import annotations
-
 import struct
 from collections import Counter
 

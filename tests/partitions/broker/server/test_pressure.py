@@ -1,7 +1,5 @@
 """Sessions that share one budget: what they hold, when they stop, and that all get on."""
 
-from __future__ import annotations
-
 import struct
 from random import Random
 from typing import Any

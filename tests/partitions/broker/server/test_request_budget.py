@@ -1,7 +1,5 @@
 """The budget for requests: who gets space, in what order, and never more than there is."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

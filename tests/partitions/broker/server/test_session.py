@@ -1,7 +1,5 @@
 """Framing, order, bounds and faults of a client session."""
 
-from __future__ import annotations
-
 import struct
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """Clients over their quota: answered first, told to wait, and not read for that time."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """How a connection earns and loses its rating."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.server.upload_speed import BEST, NEW, PROVEN, STEP_BYTES, UploadSpeed

@@ -1,7 +1,5 @@
 """A log next to a list of the same entries, and a stand-in for the write-ahead log."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 

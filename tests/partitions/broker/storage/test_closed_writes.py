@@ -1,7 +1,5 @@
 """Files that are closed before they are synced: as durable, and no lost write goes unnoticed."""
 
-from __future__ import annotations
-
 import errno
 from random import Random
 

@@ -1,7 +1,5 @@
 """Fetched bytes are read once, and go to the socket as they were read."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """What is left to do for a checkpoint."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """What the operating system says of names that are not what they were, and what is made of it."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 from pathlib import Path

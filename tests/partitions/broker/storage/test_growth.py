@@ -1,7 +1,5 @@
 """The work of a log for one batch, read, roll or check does not grow with what it has gathered."""
 
-from __future__ import annotations
-
 from functools import cache
 from types import SimpleNamespace
 

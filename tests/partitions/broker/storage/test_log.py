@@ -1,7 +1,5 @@
 """PartitionLog against a list of entries, with crashes of the disk below it."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Reads that do not wait: the pool, its buffer, and what restarted operations can rely on."""
 
-from __future__ import annotations
-
 import errno
 from random import Random
 

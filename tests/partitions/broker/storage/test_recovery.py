@@ -1,7 +1,5 @@
 """Histories that end in a state which recovery could misread; each was wrong once, or could be."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path

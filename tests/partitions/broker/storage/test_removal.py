@@ -1,7 +1,5 @@
 """Removal gets its share of a busy background thread, and no more."""
 
-from __future__ import annotations
-
 from collections import deque
 
 import pytest

@@ -5,8 +5,6 @@ as before, or it is a CorruptLog. What is beyond the checkpoint the write-ahead 
 what is below it nobody but the other replicas.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from random import Random
 

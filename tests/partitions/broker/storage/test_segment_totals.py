@@ -1,7 +1,5 @@
 """Look-ups and checks that skip segments find what a walk through all of them finds."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """The first sync job after a start leaves out what the checkpoint proves durable, and no more."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from random import Random

@@ -1,7 +1,5 @@
 """Where a log begins: retention, trims, snapshots sent and received; and times."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 from random import Random

@@ -1,7 +1,5 @@
 """Look-ups by time that are interrupted again and again find the same records."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

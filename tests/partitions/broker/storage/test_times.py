@@ -1,7 +1,5 @@
 """The age of files and look-ups by time, where headers have no timestamp or hide it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 

@@ -1,7 +1,5 @@
 """Simulated brokers with a tiered topic."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from typing import Any
 

@@ -1,7 +1,5 @@
 """An old partition costs about as many listings as a young one, and still finds what is wrong."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.tiering.scrub import AUDIT_INTERVALS, RemoteScrub

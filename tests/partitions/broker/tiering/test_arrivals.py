@@ -1,7 +1,5 @@
 """Uploaded segments expire by their arrival, and a restore is a new one."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings.tiering import RESTORE_FROM, RESTORE_OFFSETS

@@ -1,7 +1,5 @@
 """Sessions, old versions of Fetch and leader epochs, where records are only in the store."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Copies of objects are checked: those of a restore, and those of a move of the object store."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings.tiering import MOVED_FROM, RESTORE_FROM, RESTORE_OFFSETS, URL

@@ -1,7 +1,5 @@
 """Work that must go on although other work fails, the disk is full, or the topic is quiet."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.ops import tiering

@@ -1,7 +1,5 @@
 """The last copy is never deleted on an assumption: stale directories, clones, lost objects."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from contextlib import nullcontext, suppress

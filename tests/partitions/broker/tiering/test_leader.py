@@ -1,7 +1,5 @@
 """Uploads, local retention and removal on simulated brokers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from contextlib import nullcontext
 from dataclasses import replace

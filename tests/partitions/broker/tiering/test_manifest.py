@@ -1,7 +1,5 @@
 """The manifest in the bucket, and the rules of removal."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.storage.remote.manifest import (

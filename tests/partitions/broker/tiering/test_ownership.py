@@ -1,7 +1,5 @@
 """Only one of the clusters with one id changes its objects, and a cluster stays that one."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext, suppress
 from copy import copy
 from random import Random

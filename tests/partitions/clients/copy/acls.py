@@ -1,7 +1,5 @@
 """Creates and deletes ACLs that are given as a copy describes them."""
 
-from __future__ import annotations
-
 from msgspec.structs import astuple
 
 from metadata.cluster.acls import Acl, AclFilter

@@ -1,7 +1,5 @@
 """Settings of all tests of the copier."""
 
-from __future__ import annotations
-
 from functools import cache
 from types import SimpleNamespace
 

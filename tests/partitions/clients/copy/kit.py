@@ -1,7 +1,5 @@
 """Two simulated clusters and a bucket on one clock, and processes that copy between them."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from functools import partial
 from random import Random

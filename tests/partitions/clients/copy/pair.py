@@ -1,7 +1,5 @@
 """A simulated source and its mirror."""
 
-from __future__ import annotations
-
 from partitions.clients.copy.mirror.following import Mirror
 from partitions.clients.copy.mirror.promotion import Promotion
 from partitions.clients.copy.mirror.status import status

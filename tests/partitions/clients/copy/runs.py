@@ -5,8 +5,6 @@
 An even seed backs up with two writers and a pruner, and restores; an odd one mirrors.
 """
 
-from __future__ import annotations
-
 import sys
 from contextlib import suppress
 from itertools import count

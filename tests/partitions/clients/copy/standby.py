@@ -1,7 +1,5 @@
 """A source and its mirror, with the users and ACLs of both."""
 
-from __future__ import annotations
-
 from metadata.cluster.acls import AclOperation
 from partitions.clients.copy.cluster import describing
 from partitions.clients.kafka import CONTROLLER, users

@@ -1,7 +1,5 @@
 """One story for each rule of the copier, on two simulated clusters of one broker."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 import pytest

@@ -1,7 +1,5 @@
 """A restore and a mirror are new arrivals, so old records stay without a lifted retention."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.copy.backup.restore import RestoreOptions

@@ -1,7 +1,5 @@
 """A mirror changes only what it made, and nothing that reaches a promoted topic."""
 
-from __future__ import annotations
-
 from unittest.mock import patch
 
 import pytest

@@ -1,7 +1,5 @@
 """A mirror or backup that follows its source keeps other topics current during a large copy."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.copy import copier

@@ -1,7 +1,5 @@
 """Two mirrors share the journal that says which users of the target are theirs."""
 
-from __future__ import annotations
-
 from partitions.clients.copy.cluster.journal import MirrorJournal
 from partitions.clients.copy.cluster.state import StateWriter
 from partitions.clients.copy.model import ClusterDescription, CopiedUser

@@ -1,7 +1,5 @@
 """The copier on simulated clusters. Each safety rule has a story, and a mutant that it catches."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.copy import batches

@@ -1,7 +1,5 @@
 """Copy states keep the texts that earlier releases have stored."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.copy.cluster.copy_states import CopyState, RestoreScope, decode, encode

@@ -1,7 +1,5 @@
 """A mirror and a restore create many topics in each request."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings import ConfigSource

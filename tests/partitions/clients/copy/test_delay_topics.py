@@ -1,7 +1,5 @@
 """The copy of a delay topic is a delay topic again, and delivers what still waited."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.acls import AclOperation

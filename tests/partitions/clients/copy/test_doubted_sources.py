@@ -1,7 +1,5 @@
 """A copy takes records from a broker that may be out of date, and undoes nothing on its word."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """A copy is never more open than its source."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

@@ -1,7 +1,5 @@
 """What a mirror and a promotion do when each step is slow."""
 
-from __future__ import annotations
-
 from cli.copying.running import USUAL_CYCLE_S, progress_of
 from partitions.clients.copy.cluster.target import RECHECK_S
 from partitions.clients.copy.mirror.groups import GroupFollower

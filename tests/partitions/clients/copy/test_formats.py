@@ -1,7 +1,5 @@
 """Chunks, segments and recovery points, without a cluster."""
 
-from __future__ import annotations
-
 import gzip
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Copies by a user who may not describe every topic."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.copy.backup import pruning

@@ -1,7 +1,5 @@
 """A source's housekeeping is no loss. Each rule is tried beside a real loss that resembles it."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

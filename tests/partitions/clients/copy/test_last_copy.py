@@ -1,7 +1,5 @@
 """A forced promotion copies what can be read, and waits for the rest only once."""
 
-from __future__ import annotations
-
 from itertools import count
 
 import pytest

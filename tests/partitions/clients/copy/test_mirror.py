@@ -1,7 +1,5 @@
 """Mirrors between two simulated clusters: their status, their stops, and their promotion."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.copy.cluster import copy_states

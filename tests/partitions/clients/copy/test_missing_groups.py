@@ -1,7 +1,5 @@
 """A failed coordinator costs a backup or a mirror only its own groups."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from functools import partial
 from unittest.mock import AsyncMock

@@ -3,8 +3,6 @@
 The settings are drawn from the table of all, and the target's brokers show what they delete.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 

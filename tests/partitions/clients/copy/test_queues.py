@@ -1,7 +1,5 @@
 """A copy keeps only the start offsets of share groups, and names what that loses."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings.consistency import DEAD_LETTERS

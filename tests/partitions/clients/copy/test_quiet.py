@@ -1,7 +1,5 @@
 """A mirror that has nothing to do asks little, and still copies each change at once."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.copy.cluster import describing, offset_watch

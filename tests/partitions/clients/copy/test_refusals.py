@@ -1,7 +1,5 @@
 """What a target refuses stops nothing else, in restores and in mirrors."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

@@ -1,7 +1,5 @@
 """A source goes back to a snapshot of its disk, and uses offsets and leader epochs again."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.copy import batches, continuity

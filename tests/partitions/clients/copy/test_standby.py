@@ -1,7 +1,5 @@
 """A mirror accounts for all that its source has, and changes only what it made."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from unittest.mock import patch
 

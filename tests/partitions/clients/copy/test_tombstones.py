@@ -1,7 +1,5 @@
 """A mirror that may have missed tombstones compares the keys."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.copy.mirror import tombstones

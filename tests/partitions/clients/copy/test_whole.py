@@ -1,7 +1,5 @@
 """Backups, prunes and promotions know what they lack, and give no false alarm."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.copy.backup import (

@@ -1,7 +1,5 @@
 """A server on loopback, for tests of the client's sockets."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """A network with two brokers and one partition, whose responses a test decides."""
 
-from __future__ import annotations
-
 from partitions.clients.kafka import Address, Client
 from partitions.clients.kafka.offsets import EARLIEST
 from partitions.clients.kafka.sockets import Sockets

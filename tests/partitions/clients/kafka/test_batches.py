@@ -1,7 +1,5 @@
 """Many entries in few requests."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.kafka import (

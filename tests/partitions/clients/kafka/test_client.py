@@ -1,7 +1,5 @@
 """The client against brokers that respond as a test says."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Connecting takes a bounded time, whatever the address is."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Operations on groups, and a share consumer, while brokers fail."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

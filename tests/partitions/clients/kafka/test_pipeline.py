@@ -1,7 +1,5 @@
 """The rules for requests that share a connection, first without I/O and then on real sockets."""
 
-from __future__ import annotations
-
 import math
 import socket
 import ssl

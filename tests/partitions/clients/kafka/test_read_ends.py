@@ -1,7 +1,5 @@
 """A read waits for the final records behind an open transaction, and for no others."""
 
-from __future__ import annotations
-
 from unittest.mock import AsyncMock
 
 import pytest

@@ -1,7 +1,5 @@
 """The reader of ranges, against a scripted broker that responds as Apache Kafka does."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.kafka import TopicPartition

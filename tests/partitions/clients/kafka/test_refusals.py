@@ -1,7 +1,5 @@
 """When a long-running program repeats a refused login. tests/live has it with real brokers."""
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """The client's side of SCRAM, by the example of RFC 7677, and with false servers."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.scram_credentials import ScramMechanism

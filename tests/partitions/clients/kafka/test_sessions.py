@@ -1,7 +1,5 @@
 """The client renews its SASL session on the same connection (KIP-368)."""
 
-from __future__ import annotations
-
 from contextlib import closing, contextmanager
 
 import pytest

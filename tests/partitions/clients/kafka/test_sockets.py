@@ -1,7 +1,5 @@
 """The client over blocking sockets."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor

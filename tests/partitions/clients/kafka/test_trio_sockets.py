@@ -1,7 +1,5 @@
 """The client on trio. The console's tests have its authentication with real brokers."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 import threading

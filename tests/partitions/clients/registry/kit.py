@@ -1,7 +1,5 @@
 """Instances of the registry on simulated brokers, which a test can interrupt and kill."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Awaitable, Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """The suite's workload `schemas` in simulation, while instances and brokers are killed."""
 
-from __future__ import annotations
-
 from contextlib import aclosing
 from random import Random
 from typing import Any

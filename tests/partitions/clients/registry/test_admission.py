@@ -1,7 +1,5 @@
 """A field that was dropped does not come back with a type that cannot read its old values."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The guarantees of several instances, on simulated brokers. Each safety rule has a mutant."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import suppress

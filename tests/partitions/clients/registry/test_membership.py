@@ -1,7 +1,5 @@
 """Which schemas belong to a topic, by each strategy."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings.schemas import RECORD_NAME, TOPIC_NAME, TOPIC_RECORD_NAME

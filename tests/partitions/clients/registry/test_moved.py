@@ -1,7 +1,5 @@
 """Topics that other registries and earlier releases have written."""
 
-from __future__ import annotations
-
 import copy
 import json
 from pathlib import Path

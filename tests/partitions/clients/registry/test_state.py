@@ -1,7 +1,5 @@
 """Records as Confluent's registry writes them, also old, rare and broken ones."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 

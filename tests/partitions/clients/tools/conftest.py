@@ -1,7 +1,5 @@
 """Many operations are tested through their commands, so these tests have the same fixtures."""
 
-from __future__ import annotations
-
 from tests.cli.conftest import mock, quiet, quorate, simulated
 
 __all__ = ["mock", "quiet", "quorate", "simulated"]

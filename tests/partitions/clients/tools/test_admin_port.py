@@ -1,7 +1,5 @@
 """The bounds of the commands' HTTP client."""
 
-from __future__ import annotations
-
 import io
 import socket
 import ssl

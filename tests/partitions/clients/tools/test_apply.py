@@ -1,7 +1,5 @@
 """`quorate apply` against a simulated broker. tests/live/test_apply.py has schemas and starts."""
 
-from __future__ import annotations
-
 import json
 from contextlib import ExitStack
 from copy import copy

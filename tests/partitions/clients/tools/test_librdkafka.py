@@ -1,7 +1,5 @@
 """Client commands against mock brokers: arguments in, records and exit codes out."""
 
-from __future__ import annotations
-
 import base64
 import json
 import socket

@@ -1,7 +1,5 @@
 """Notices reach the program's callback, and nothing else."""
 
-from __future__ import annotations
-
 from partitions.clients.tools import notices
 
 

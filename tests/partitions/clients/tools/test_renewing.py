@@ -1,7 +1,5 @@
 """A consumer that may be replaced knows where each partition goes on."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

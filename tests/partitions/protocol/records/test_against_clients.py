@@ -1,7 +1,5 @@
 """Batches of aiokafka and kafka-python are read here, and ours by them, in every codec."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Header, validation, stamping: the produce path, and every way a batch can lie."""
 
-from __future__ import annotations
-
 import struct
 
 import pytest

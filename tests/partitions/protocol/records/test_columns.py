@@ -1,7 +1,5 @@
 """The columns of a batch have what its records have, one by one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 

@@ -1,7 +1,5 @@
 """The framing of compressed data tells its size well enough to decompress it only once."""
 
-from __future__ import annotations
-
 from random import Random
 
 import cramjam

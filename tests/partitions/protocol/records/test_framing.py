@@ -3,8 +3,6 @@
 `make interop ONLY=codecs` asks the clients themselves.
 """
 
-from __future__ import annotations
-
 import gzip
 from random import Random
 

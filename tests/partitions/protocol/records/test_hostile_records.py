@@ -1,7 +1,5 @@
 """Records of an attacker who knows how to compute a CRC, and compressed bombs."""
 
-from __future__ import annotations
-
 import gzip
 import tracemalloc
 from random import Random

@@ -1,7 +1,5 @@
 """What a log appends of another log's batches."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.protocol.errors import KafkaError

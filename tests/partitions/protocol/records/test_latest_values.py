@@ -1,7 +1,5 @@
 """The last value of each key is what all records, one by one, would have left."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 

@@ -1,7 +1,5 @@
 """The quick pass over records agrees with decoding them one by one."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

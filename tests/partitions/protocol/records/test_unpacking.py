@@ -1,7 +1,5 @@
 """The fast decoder gives what `iter_records` gives."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Request bodies made from the schemas, for tests that try every API and version."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import cache
 from types import SimpleNamespace

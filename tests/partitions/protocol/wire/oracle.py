@@ -1,7 +1,5 @@
 """kio as the oracle: random instances of its classes, its bytes, and our messages for them."""
 
-from __future__ import annotations
-
 import dataclasses
 import io
 import uuid

@@ -1,7 +1,5 @@
 """Requests with their lengths apart from the bytes between them, so that a length can lie."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Byte identity with kio for every API, version and direction."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

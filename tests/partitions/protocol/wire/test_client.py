@@ -1,7 +1,5 @@
 """A client's side of a connection, without one."""
 
-from __future__ import annotations
-
 import struct
 from random import Random
 

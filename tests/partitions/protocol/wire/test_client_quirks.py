@@ -1,7 +1,5 @@
 """Frames that real clients send although the schemas do not allow them."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.protocol import wire

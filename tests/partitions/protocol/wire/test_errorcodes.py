@@ -1,7 +1,5 @@
 """Error codes are found in the responses of every API, wherever they lie."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.protocol import wire

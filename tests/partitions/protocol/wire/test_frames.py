@@ -1,7 +1,5 @@
 """Front door: headers, defaults, zero copy, and what a broker process loads."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

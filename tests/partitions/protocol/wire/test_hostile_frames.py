@@ -1,7 +1,5 @@
 """Bytes of an attacker: nothing but MalformedFrame, and no memory beyond the frame's measure."""
 
-from __future__ import annotations
-
 import tracemalloc
 from random import Random
 from typing import Any

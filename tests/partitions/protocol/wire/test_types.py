@@ -1,7 +1,5 @@
 """The stubs say what the classes are, and a type checker holds code to them."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The extreme values of all settings, from their table."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterator

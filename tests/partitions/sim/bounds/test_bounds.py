@@ -1,8 +1,6 @@
 """Every setting at its least and its largest value, and at -1 and 0: brokers keep running, keep
 what they have acknowledged, and do everything that the value does not rule out."""
 
-from __future__ import annotations
-
 import os
 from random import Random
 

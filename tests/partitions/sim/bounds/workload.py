@@ -1,7 +1,5 @@
 """A short use of everything that settings affect, which notes the steps that did not succeed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from random import Random
 from typing import Any

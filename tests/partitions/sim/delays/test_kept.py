@@ -1,7 +1,5 @@
 """A record that is refused after its acknowledgement stays until it is retried or dropped."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """A delay topic refuses at once what its target would refuse."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.kafka import ClientError, topics

@@ -1,7 +1,5 @@
 """What holds the retention of a delay topic back, and what counts for its size."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """The state of a delay topic, as backups and mirrors carry it to a copy."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

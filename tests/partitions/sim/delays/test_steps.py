@@ -1,7 +1,5 @@
 """A delivery changes only the time, whatever happens to its step."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

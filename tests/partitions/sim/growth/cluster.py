@@ -1,7 +1,5 @@
 """A simulated cluster in which everything grows with one number, and whose steps are counted."""
 
-from __future__ import annotations
-
 from collections import deque
 from functools import partial
 from unittest.mock import patch

@@ -1,7 +1,5 @@
 """A broker whose tiered partitions, delay topics and queues grow with one number."""
 
-from __future__ import annotations
-
 from partitions.broker.coordinators.groups.share.bounds import reached
 from partitions.clients.kafka import (
     CONTROLLER,

@@ -1,7 +1,5 @@
 """Runs every request, periodic task and reaction to new metadata on a cluster of a given size."""
 
-from __future__ import annotations
-
 import gc
 from functools import partial
 

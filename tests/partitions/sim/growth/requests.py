@@ -1,7 +1,5 @@
 """The widest request that ordinary clients send of each API, and what fills a cluster."""
 
-from __future__ import annotations
-
 from copy import copy
 from itertools import chain, cycle
 

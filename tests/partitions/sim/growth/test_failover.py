@@ -1,7 +1,5 @@
 """A failover costs the same for each moved leadership, whatever the size of the cluster."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

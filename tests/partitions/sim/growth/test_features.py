@@ -1,8 +1,6 @@
 """With ten times the tiered partitions, delay topics and queues, no job or command costs more than
 its share, and no step of the event loop would take 100 ms at 50,000 replicas of this mix."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -3,8 +3,6 @@
 Work is counted in lines of Python. A step is one callback of the event loop, for which Raft waits.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.api import APIS

@@ -1,7 +1,5 @@
 """Short uses of every API that stores what a client gives it, with one field at an extreme."""
 
-from __future__ import annotations
-
 import struct
 from contextlib import suppress
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Batches of the sizes at which a broker changes its way, through all that writes or reads them."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,8 +1,6 @@
 """Whatever a client puts into a field is refused, or else stored so that it can be read again: in
 every version of every API, from the log and from a snapshot."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

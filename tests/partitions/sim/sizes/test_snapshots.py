@@ -1,7 +1,5 @@
 """A partition's snapshot can be saved, loaded and sent, wherever its chunks end."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.storage.snapshot_manifest import (

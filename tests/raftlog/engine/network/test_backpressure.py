@@ -1,7 +1,5 @@
 """Replication over links of limited bandwidth, judged by bytes and virtual time."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 from statistics import median

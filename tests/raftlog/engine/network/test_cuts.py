@@ -1,7 +1,5 @@
 """Power loss while a deposed leader's own entries, synced and checkpointed, are cut off."""
 
-from __future__ import annotations
-
 import pytest
 
 from raftlog.types import EntryKind

@@ -1,7 +1,5 @@
 """Of every pair exactly one dials, and nobody waits for a call from whom it cannot reach."""
 
-from __future__ import annotations
-
 from itertools import combinations
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """The hello: what a stranger may send, and what is said about it."""
 
-from __future__ import annotations
-
 from struct import pack
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What a leader shows clients without asking the others first: only while nobody else can lead."""
 
-from __future__ import annotations
-
 from raftlog.types import Role
 from tests.raftlog.engine.rig import Node, Rig
 

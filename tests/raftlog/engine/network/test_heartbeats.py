@@ -1,7 +1,5 @@
 """Coalesced heartbeats: the frames, and two peers that must agree on what is covered."""
 
-from __future__ import annotations
-
 import struct
 from dataclasses import dataclass, field
 from types import SimpleNamespace

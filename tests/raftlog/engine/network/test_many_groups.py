@@ -1,7 +1,5 @@
 """Many groups stay covered when a peer is late, or has another list."""
 
-from __future__ import annotations
-
 import pytest
 
 from raftlog.engine.network import links, peer

@@ -1,7 +1,5 @@
 """A peer that says nothing any more: its connection is closed, by whoever can tell."""
 
-from __future__ import annotations
-
 from raftlog.engine.network.links import STOPPED_FACTOR
 from raftlog.engine.reachability import SILENCE_ELECTIONS
 from tests.raftlog.engine.rig import TIMING, Rig

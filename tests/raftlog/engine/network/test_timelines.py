@@ -1,7 +1,5 @@
 """The union of two views of a directory shows which runs began on a copy."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -7,8 +7,6 @@ it is in a release, and no configuration reaches it. What whole brokers can get 
 `make mutants`) shows how many seeds each one survives.
 """
 
-from __future__ import annotations
-
 from tests.raftlog.sim.mutants import brokers, disks, elections, engines, hosts, logs, members
 from tests.raftlog.sim.mutants.table import MUTANTS, Mutant
 

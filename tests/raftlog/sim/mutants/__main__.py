@@ -1,7 +1,5 @@
 """Run the simulation against each mutant; exit code 1 when one survives."""
 
-from __future__ import annotations
-
 import argparse
 import multiprocessing
 import os

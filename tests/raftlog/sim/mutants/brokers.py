@@ -1,7 +1,5 @@
 """What whole brokers can get wrong, too: `jepsen.mutants` has the mistakes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from jepsen import mutants

@@ -1,7 +1,5 @@
 """What survives: mistakes of the disk code, and of those who use it."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Who may lead: mistakes with votes and terms."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pytest import MonkeyPatch

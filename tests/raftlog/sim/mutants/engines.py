@@ -1,7 +1,5 @@
 """Many groups on one log and one link: mistakes that only the engine can make."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pytest import MonkeyPatch

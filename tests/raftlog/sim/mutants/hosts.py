@@ -1,7 +1,5 @@
 """What clients are told: mistakes with answers and reads."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pytest import MonkeyPatch

@@ -1,7 +1,5 @@
 """How many seeds a mutant survives, and whether what convicts it was to be expected."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """What is replicated and committed: mistakes with acks, truncation and snapshots."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pytest import MonkeyPatch

@@ -1,7 +1,5 @@
 """Who is counted: mistakes with configurations."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

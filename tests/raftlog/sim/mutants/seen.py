@@ -5,8 +5,6 @@ Whatever changes what seeds draw makes others the best. The tests still pass the
 A mutant that few seeds show gets a script in `../schedules` instead.
 """
 
-from __future__ import annotations
-
 SEEN = {
     "believes_a_disk_that_does_not_sync": 3,
     "tries_a_failed_sync_again": 2,

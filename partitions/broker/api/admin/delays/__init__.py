@@ -6,8 +6,6 @@ copies   exports and imports the state of delivery, for backups and mirrors
 request  what these handlers share: finding the leader, waiting, and responding
 """
 
-from __future__ import annotations
-
 from partitions.broker.api.admin.delays.copies import describe_state, import_state
 from partitions.broker.api.admin.delays.refused import drop_refused, list_refused, retry_refused
 from partitions.broker.api.admin.delays.waiting import cancel, describe

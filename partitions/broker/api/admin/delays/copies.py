@@ -6,8 +6,6 @@ Besides the records, a backup or mirror needs to know which of them were deliver
 refused. "Room" is the former word for a delay topic.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from metadata.cluster.settings.kinds import PartitionWriter

@@ -2,8 +2,6 @@
 due, and then delivers them to a target topic. These requests list, resend and discard the records
 that it has kept because the target topic refused them."""
 
-from __future__ import annotations
-
 from metadata.cluster.settings.kinds import PartitionWriter
 from partitions.broker.api.admin.delays.request import RECORDS_MAX, DelayRequest, check_count
 from partitions.broker.api.admin.services import AdminServices

@@ -2,8 +2,6 @@
 until they are due). The request may have to wait there for the disk, for a Raft commit, or for
 records that are being delivered."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Sized
 from typing import Any, Final, Protocol, TypeVar
 

@@ -2,8 +2,6 @@
 delay topic (a topic that holds records until they are due, and then delivers them to another
 topic)."""
 
-from __future__ import annotations
-
 from functools import partial
 from heapq import nlargest
 from typing import Final, TypeVar

@@ -5,8 +5,6 @@
   member gets the same partitions of all topics of the same size.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from heapq import heapify, heappop, heappush

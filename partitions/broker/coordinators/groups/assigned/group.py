@@ -6,8 +6,6 @@ too recent (`assignment_wait_ms`). Every member then moves toward its target wit
 (`reconciliation`).
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set

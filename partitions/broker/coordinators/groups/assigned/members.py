@@ -1,7 +1,5 @@
 """The members of consumer, share and streams groups, with their subscriptions and assignments."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass
 from enum import IntEnum

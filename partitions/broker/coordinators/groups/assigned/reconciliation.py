@@ -11,8 +11,6 @@ to B:
     B owns nothing     Stable                 2      1         -
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

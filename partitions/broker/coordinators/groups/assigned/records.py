@@ -5,8 +5,6 @@ Kafka calls the current assignment. The group has records for its epoch, for the
 assignment, and for the topics that each regular expression matches.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from enum import IntEnum
 from typing import Any, Generic, NamedTuple

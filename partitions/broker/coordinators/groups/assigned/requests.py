@@ -1,8 +1,6 @@
 """The inputs and outputs of a broker-assigned group: heartbeats, their responses, and the cluster's
 topics."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Protocol

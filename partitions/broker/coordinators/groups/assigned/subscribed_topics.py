@@ -1,7 +1,5 @@
 """Resolves a group's subscriptions, by name or by regular expression, to existing topics."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from hashlib import blake2b
 from typing import Final

@@ -1,8 +1,6 @@
 """The base of consumer and share groups, whose members subscribe to topics and are assigned
 partitions."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections import Counter
 from collections.abc import Iterable, Mapping

@@ -5,8 +5,6 @@ subscribed topics must not expire. When a group has members of both protocols, t
 the work of the group's leader, and needs the whole format.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from struct import Struct
 from struct import error as StructError

@@ -1,8 +1,6 @@
 """Validates the requests of a classic group's members, and passes them to the state machine in
 `rebalance`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from partitions.broker.coordinators.groups.classic.consumer_metadata import topics_of

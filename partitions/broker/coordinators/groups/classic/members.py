@@ -1,7 +1,5 @@
 """Tracks the members of a classic group, the protocols that they all support, and their leader."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -1,8 +1,6 @@
 """The inputs and outputs of a classic group, independent of protocol versions: requests, responses,
 records to write, and descriptions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum

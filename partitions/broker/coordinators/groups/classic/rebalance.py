@@ -6,8 +6,6 @@ called its ticket. Sending the response removes the ticket from its member, so e
 answered once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import partial

@@ -6,8 +6,6 @@ toward its target assignment, SyncGroup returns its current assignment, and Hear
 to join again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 
 from partitions.broker.coordinators.groups.assigned.members import (

@@ -1,8 +1,6 @@
 """The state machine of a KIP-848 consumer group, in which each partition has one owner at a
 time."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from partitions.broker.coordinators.groups.assigned.assignors import ASSIGNORS

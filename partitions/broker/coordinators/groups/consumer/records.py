@@ -3,8 +3,6 @@
 Kafka 4.0 also had records with the topics' sizes (type 4); they are ignored.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from partitions.broker.coordinators.groups.assigned.members import (

@@ -1,8 +1,6 @@
 """Reports which limit keeps a share group's members from acquiring more records, for health checks
 and `quorate queue list`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache
 from typing import Final

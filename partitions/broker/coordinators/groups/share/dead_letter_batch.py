@@ -10,8 +10,6 @@ requires one, and a header that the topic refuses is renamed. Both changes are u
 operator replays the dead letter, that is, sends its record to be processed again.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from itertools import takewhile

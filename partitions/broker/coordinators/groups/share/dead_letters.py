@@ -13,8 +13,6 @@ A write that fails is retried with backoff until it succeeds. Meanwhile the reco
 the group's limit of records in flight, which bounds their number.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """The membership of one share group, and the assignor that gives its members their partitions."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import ClassVar

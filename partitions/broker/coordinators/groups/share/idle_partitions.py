@@ -9,8 +9,6 @@ dropped and loaded again:
   record that crashes a group's only worker would never get that delivery.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -7,8 +7,6 @@ it goes to a member that holds no other record, in any partition that it reads f
 crash or lock timeout makes a record a dead letter only if that delivery was isolated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from partitions.broker.coordinators.groups.share.share_partition import IfIsolated, SharePartition

@@ -12,8 +12,6 @@ what becomes of a record that has failed. Both wait until this broker's metadata
 settings that was acknowledged before.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from math import inf

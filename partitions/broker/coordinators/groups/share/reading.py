@@ -5,8 +5,6 @@ acknowledge those. A batch's header shows whether it has lost any records, and o
 is decoded.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence

@@ -1,8 +1,6 @@
 """Encodes share groups' membership in `__consumer_offsets`, in Kafka's schemas. The records are
 those of consumer groups with fewer fields."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from partitions.broker.coordinators.groups.assigned.members import (

@@ -33,8 +33,6 @@ Neighbours with the same state are one range, so the cost depends on the number 
 records. There are at most about twice as many ranges as records that count against the limit.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right, insort
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -13,8 +13,6 @@ epoch above it in this table, so writes from before the restart stay fenced, als
 of an earlier release.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterator, Sequence
 from itertools import count
 

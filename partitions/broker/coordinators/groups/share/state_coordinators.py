@@ -25,8 +25,6 @@ A coordinator sends this reminder to the partition's leader if failed records st
 dead-letter topic. It is needed because a new leader does not load a group that has no members.
 """
 
-from __future__ import annotations
-
 from base64 import urlsafe_b64encode
 from collections.abc import Callable, Container, Sequence
 from functools import partial

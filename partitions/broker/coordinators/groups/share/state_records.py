@@ -10,8 +10,6 @@ here therefore have their own record type, and each has a key with a different n
 deleted when the next snapshot is written.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Counts what happens to the records of share groups, for the broker's metrics."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container
 

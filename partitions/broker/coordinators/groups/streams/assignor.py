@@ -6,8 +6,6 @@ come first, so that they are balanced by themselves: they need the disks, and ar
 stateless ones then even out the number of all active tasks. Standbys are balanced by themselves.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from functools import cache

@@ -4,8 +4,6 @@ Besides changes of the members, a new group epoch begins when the application's 
 created or change their partition counts, and when a setting of the assignor changes.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Set
 from dataclasses import replace

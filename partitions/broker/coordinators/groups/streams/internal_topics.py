@@ -6,8 +6,6 @@ has.
 - A changelog topic has one partition for each task.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple

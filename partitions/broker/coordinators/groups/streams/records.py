@@ -4,8 +4,6 @@ The records are those of consumer groups with tasks in place of partitions, and 
 topology.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple

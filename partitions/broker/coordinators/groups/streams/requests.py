@@ -1,7 +1,5 @@
 """The StreamsGroupHeartbeat request and its response, independent of protocol versions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import IntEnum

@@ -5,8 +5,6 @@ Others may keep copies of its state, as standby or warm-up tasks. A process has 
 for that state, so only one member in a process may hold the task, in whatever role.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import IntEnum
 from typing import NamedTuple

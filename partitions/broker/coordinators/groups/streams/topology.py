@@ -1,8 +1,6 @@
 """The topology of a streams application: the topics that its subtopologies read, write and keep
 their state in."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -1,8 +1,6 @@
 """Reads a dead letter's headers, to find where its message came from and to restore that
 message."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import NamedTuple

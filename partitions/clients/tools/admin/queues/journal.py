@@ -11,8 +11,6 @@ for one entry is split into parts called pages, and each page is stored in a gro
 GROUP:PAGE.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Final, TypeVar

@@ -1,8 +1,6 @@
 """Finds a cluster's queues. A queue is a topic, a share group that reads it, and the dead-letter
 topic that the group's settings name."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial

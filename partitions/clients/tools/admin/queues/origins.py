@@ -6,8 +6,6 @@ dead-letter topic. A user who may not look that up can only send dead letters fr
 topic X, by naming X as the queue.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from partitions.clients.kafka import Client, ClientError, TopicPartition

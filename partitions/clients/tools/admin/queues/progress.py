@@ -2,8 +2,6 @@
 gaps between offsets, so messages are counted by reading batch headers instead of subtracting
 offsets."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import NamedTuple

@@ -32,8 +32,6 @@ sends a partition's dead letters in order, trims before each fetch, and stops at
 letter that cannot be sent. After a crash, it duplicates what it had sent since its last trim.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field

@@ -1,8 +1,6 @@
 """Defines the settings with which a queue is created. A queue is a topic, a share group that reads
 it, and that group's dead-letter topic."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

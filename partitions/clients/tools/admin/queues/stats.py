@@ -1,8 +1,6 @@
 """Counts the messages of a queue (a topic that a share group reads) by state, such as unfinished,
 locked, done and dead-lettered."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial

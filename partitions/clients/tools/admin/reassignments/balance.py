@@ -1,7 +1,5 @@
 """Plans which replicas to move in order to balance the cluster or to empty a broker."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple, TypedDict
 

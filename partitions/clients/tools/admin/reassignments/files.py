@@ -1,7 +1,5 @@
 """Reads and writes reassignment plans in the JSON format of `kafka-reassign-partitions`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, TypedDict
 

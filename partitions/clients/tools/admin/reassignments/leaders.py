@@ -1,7 +1,5 @@
 """Returns leaderships to their preferred replicas, without moving a replica."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TypedDict
 

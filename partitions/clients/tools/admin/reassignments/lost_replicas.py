@@ -3,8 +3,6 @@
 `decommission`, `replace`, `remove` and `re-replicate` all get stuck then, and share this advice.
 """
 
-from __future__ import annotations
-
 from metadata.cluster.decisions.balance import TopicAndPartition
 from metadata.input.partition_names import some_of
 from metadata.input.text import hint

@@ -1,8 +1,6 @@
 """Reads which brokers hold each partition's replicas, starts reassignments, and waits for them to
 finish."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import NamedTuple, TypedDict

@@ -3,8 +3,6 @@
 The request is stored as a pending operation, so the controller continues if the command exits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple, TypedDict
 

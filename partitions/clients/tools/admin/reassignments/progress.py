@@ -4,8 +4,6 @@ The new replicas' sizes are compared with the leader's, as DescribeLogDirs repor
 partitions have different sizes on different brokers, so their numbers are estimates.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ The new topic's settings tell the brokers all that they need, so the restore goe
 exits.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from typing import Final

@@ -6,8 +6,6 @@ schema gets their number. A restored topic may have terabytes, so only samples a
 margin is left above their ids.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress

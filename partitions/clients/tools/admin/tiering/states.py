@@ -1,7 +1,5 @@
 """Reports what tiered partitions have on disk and in the object store, and their upload lag."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, cast

@@ -4,8 +4,6 @@ A leader stops uploading and deleting segments if the object store has objects t
 refer to, or if another cluster owns the objects. An operator then decides whether to go on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Final, NamedTuple
 

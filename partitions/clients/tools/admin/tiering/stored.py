@@ -1,8 +1,6 @@
 """Lists the topics that have tiered data in the cluster's object store. A broker finds them by
 reading their partitions' manifests (lists of uploaded segments)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple

@@ -5,8 +5,6 @@ Tags guide the merging of types, conversions and warnings. Users never see one, 
 removes them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from enum import StrEnum, auto
 from functools import lru_cache

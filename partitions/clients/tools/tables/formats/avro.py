@@ -1,7 +1,5 @@
 """Maps Avro types to Arrow, and decodes Avro values. `avro_columns` speeds up large batches."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from decimal import Decimal
 from functools import cache, partial

@@ -6,8 +6,6 @@ invalid index of a union, and reads the int 2**32 + 5 as 5. Here each value is c
 record has its own position and must end at its end.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final
 

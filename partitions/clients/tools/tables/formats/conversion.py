@@ -1,7 +1,5 @@
 """Finds the type that an array's values need, and converts arrays between types without loss."""
 
-from __future__ import annotations
-
 import json
 import math
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Defines the interface of the Avro, Protobuf and JSON decoders, and the errors they raise."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from typing import Final, Protocol
 

@@ -4,8 +4,6 @@ A schema may permit more than that type holds: the union of a string and any obj
 an object occurs. `permits` tells such a value, which widens the column, from an invalid one.
 """
 
-from __future__ import annotations
-
 from functools import reduce
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Parses JSON without rounding numbers, and infers the types that no schema declares."""
 
-from __future__ import annotations
-
 import json
 import re
 from codecs import BOM_UTF8

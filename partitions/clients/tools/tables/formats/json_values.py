@@ -1,8 +1,6 @@
 """Decodes JSON record values into Arrow arrays. A batch goes through Arrow's own JSON reader where
 that loses nothing, and is otherwise parsed one value at a time."""
 
-from __future__ import annotations
-
 import math
 from base64 import b64decode
 from collections.abc import Callable

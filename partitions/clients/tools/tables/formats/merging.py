@@ -1,7 +1,5 @@
 """Merges Arrow types into one that holds the values of all. Fields are matched by name."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable
 

@@ -1,7 +1,5 @@
 """Chooses the Arrow type that holds a set of numbers exactly."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable
 from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal

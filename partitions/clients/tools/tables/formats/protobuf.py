@@ -6,8 +6,6 @@ clean bytes into columns. It uses a *plain copy* of the schema, without recursio
 well-known types.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from datetime import date

@@ -11,8 +11,6 @@ All versions are walked together, one position in the schema at a time. The resu
 times is left to the module `merging`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from contextlib import suppress

@@ -1,8 +1,6 @@
 """Defines `Selection`, a tree of the record fields that an SQL query uses, so that the other fields
 need not be decoded."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import pyarrow as pa

@@ -4,8 +4,6 @@ arrays decoded with one schema version into the columns that all versions share.
 The module `resolution` chooses the steps. They are plain data, so two of them can be compared.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import reduce

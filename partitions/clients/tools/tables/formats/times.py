@@ -3,8 +3,6 @@
 Nanoseconds only reach 292 years from 1970, but Go programs write the year 1 for an unset time.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import pyarrow as pa

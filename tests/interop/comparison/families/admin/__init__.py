@@ -1,7 +1,5 @@
 """Sequences about administration."""
 
-from __future__ import annotations
-
 from tests.interop.comparison.families.admin import cluster, permissions, security, settings, topics
 
 FAMILIES = (

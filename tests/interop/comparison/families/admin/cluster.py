@@ -1,7 +1,5 @@
 """What clients ask about the cluster as a whole."""
 
-from __future__ import annotations
-
 from random import Random
 
 from partitions.clients.kafka.cluster import QUORUM_TOPIC

@@ -1,7 +1,5 @@
 """A client that has only some permissions on a topic and a group, which may not exist."""
 
-from __future__ import annotations
-
 from random import Random
 
 from partitions.protocol.wire import ApiKey

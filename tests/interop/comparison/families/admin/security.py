@@ -1,7 +1,5 @@
 """ACLs, quotas and SCRAM credentials: storing them, and finding them again."""
 
-from __future__ import annotations
-
 from random import Random
 
 from partitions.protocol.wire import ApiKey

@@ -1,7 +1,5 @@
 """Settings of topics, groups and brokers."""
 
-from __future__ import annotations
-
 from random import Random
 
 from partitions.protocol.wire import ApiKey

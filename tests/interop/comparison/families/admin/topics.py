@@ -1,7 +1,5 @@
 """Topics: creating, growing, describing and deleting them, and the places of their replicas."""
 
-from __future__ import annotations
-
 from random import Random
 
 from partitions.protocol.wire import ApiKey

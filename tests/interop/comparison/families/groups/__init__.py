@@ -1,7 +1,5 @@
 """Sequences about groups of all kinds."""
 
-from __future__ import annotations
-
 from tests.interop.comparison.families.groups import (
     classic_groups,
     committed_offsets,

@@ -1,7 +1,5 @@
 """Classic groups: members come and go, and in each state of the group it is asked all sorts."""
 
-from __future__ import annotations
-
 import struct
 from dataclasses import dataclass, field
 from random import Random

@@ -1,7 +1,5 @@
 """Committed offsets of groups without members, and the requests that other families share."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 

@@ -1,7 +1,5 @@
 """Groups of the protocol `consumer` (KIP-848)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from random import Random
 

@@ -1,7 +1,5 @@
 """Share groups: members, deliveries and acknowledgements, and the operator's view of them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 

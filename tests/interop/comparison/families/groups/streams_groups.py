@@ -1,7 +1,5 @@
 """Streams groups (KIP-1071), and requests of one kind of group for a group of another."""
 
-from __future__ import annotations
-
 from random import Random
 
 from partitions.protocol.wire import ApiKey

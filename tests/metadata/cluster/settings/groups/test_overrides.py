@@ -1,7 +1,5 @@
 """What a single group can have in place of the brokers' settings."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings import BROKER_CONFIGS, BrokerLayers, group_entries, group_value

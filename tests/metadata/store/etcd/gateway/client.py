@@ -1,8 +1,6 @@
 """A client of the gateway, with a host that sends what the client reads, and services that do what
 the test says."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, NamedTuple

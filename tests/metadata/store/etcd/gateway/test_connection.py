@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 
 from metadata.store.etcd.call import OK, UNAVAILABLE, GrpcStatus

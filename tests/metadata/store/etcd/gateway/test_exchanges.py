@@ -4,8 +4,6 @@ An exchange is the request's line and body, the status, and the body of the resp
 cut after a few lines.
 """
 
-from __future__ import annotations
-
 import random
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Requests and their results are those of etcd 3.5.1, except where a test says so."""
 
-from __future__ import annotations
-
 import json
 import random
 from typing import Any

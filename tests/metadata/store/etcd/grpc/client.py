@@ -1,7 +1,5 @@
 """A client of gRPC over HTTP/2 without a socket, and services that do what the test says."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cache, partial
 from typing import Any, NamedTuple

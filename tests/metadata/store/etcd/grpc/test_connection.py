@@ -1,7 +1,5 @@
 """The rules of HTTP/2, and limits for clients that cause work without progress."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

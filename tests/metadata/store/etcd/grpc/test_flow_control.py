@@ -1,7 +1,5 @@
 """Windows in both directions, and clients that read slowly."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Any division of the stream gives the same calls, and any damage at most ends the connection."""
 
-from __future__ import annotations
-
 from itertools import chain
 from random import Random
 

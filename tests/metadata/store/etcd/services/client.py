@@ -1,7 +1,5 @@
 """A client of etcd's API at the members of a virtual store, without a transport."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from metadata.store.etcd import messages

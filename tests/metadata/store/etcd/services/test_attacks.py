@@ -1,7 +1,5 @@
 """What clients did that ended a member, or held it up."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

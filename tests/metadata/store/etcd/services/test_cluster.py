@@ -1,7 +1,5 @@
 """Members, status and hashes over etcd's API."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.store.auth.changes import AuthErrorReason

@@ -1,7 +1,5 @@
 """Probes of a member in trouble. `test_against_etcd` compares their answers with etcd's."""
 
-from __future__ import annotations
-
 from urllib.parse import parse_qs
 
 from metadata.store.etcd.gateway.connection import HttpPage

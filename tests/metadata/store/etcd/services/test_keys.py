@@ -1,7 +1,5 @@
 """Reads, writes and transactions over etcd's API."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

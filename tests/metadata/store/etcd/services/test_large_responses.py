@@ -1,7 +1,5 @@
 """Responses that are sent in pieces are those that would be sent at once."""
 
-from __future__ import annotations
-
 import json
 import tracemalloc
 from typing import Any

@@ -1,7 +1,5 @@
 """Leases over etcd's API."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.store.etcd import errors

@@ -1,7 +1,5 @@
 """Locks and elections over etcd's API."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -1,7 +1,5 @@
 """Snapshots over etcd's API: one part at a time, and not for ever."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.store.etcd.errors import TIMED_OUT, TOO_MANY_REQUESTS

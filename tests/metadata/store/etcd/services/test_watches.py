@@ -1,7 +1,5 @@
 """Watches over etcd's API."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

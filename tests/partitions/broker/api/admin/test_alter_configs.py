@@ -1,7 +1,5 @@
 """IncrementalAlterConfigs and AlterConfigs: what is forwarded, and one result per resource."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

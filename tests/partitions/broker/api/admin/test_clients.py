@@ -1,7 +1,5 @@
 """ListClients: what a broker counts for each client, for how long, and within which limits."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.api.framework import client_traffic

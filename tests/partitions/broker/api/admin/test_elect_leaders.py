@@ -1,7 +1,5 @@
 """ElectLeaders: what is asked of leaders, what is answered at once, and what happens in time."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Levels of a broker's loggers, and other resources that have settings in Kafka."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

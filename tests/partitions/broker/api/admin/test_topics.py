@@ -1,7 +1,5 @@
 """CreateTopics, DeleteTopics, CreatePartitions: what is forwarded, and one result per item."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """UpdateFeatures: Kafka's own features stay at their levels."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.protocol import wire

@@ -1,7 +1,5 @@
 """DescribeGroupActivity tells which members are still there."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.api.consumer_groups.connections import MEMBERS_MAX, MemberConnections

@@ -1,7 +1,5 @@
 """Where OffsetFetch sends a group in partitions without a commit."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """What is asked of groups a thousand times is done once, and costs no more than it must."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Groups whose partitions the broker assigns, as clients see them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from typing import Any

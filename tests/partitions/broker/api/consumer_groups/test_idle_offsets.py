@@ -1,7 +1,5 @@
 """Without offsets.retention.minutes, offsets only go when their space is needed."""
 
-from __future__ import annotations
-
 import pytest
 
 from jepsen.mutants import MUTANTS

@@ -1,7 +1,5 @@
 """What a coordinator does over time: loading, expiry, deleted topics, members, the end."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

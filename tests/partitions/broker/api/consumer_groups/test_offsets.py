@@ -1,7 +1,5 @@
 """FindCoordinator, OffsetCommit, OffsetFetch and OffsetDelete as a client meets them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

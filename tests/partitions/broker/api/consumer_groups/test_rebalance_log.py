@@ -1,7 +1,5 @@
 """Each rebalance leaves one line with its cause, whatever the kind of the group."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 

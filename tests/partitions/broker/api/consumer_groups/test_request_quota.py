@@ -2,8 +2,6 @@
 uses as its timeout. So a member under such a quota keeps the configured interval, except in a
 streams group, which librdkafka cannot join."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.decisions.quotas import PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE

@@ -1,7 +1,5 @@
 """Committed offsets in topics that are deleted, and perhaps made again."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

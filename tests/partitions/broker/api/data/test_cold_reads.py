@@ -1,7 +1,5 @@
 """Fetch and ListOffsets when records are not in memory, or are many."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.api.data.fetch_plan import PATIENCE_US, READ_BYTES_MAX

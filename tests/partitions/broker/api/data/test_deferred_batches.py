@@ -1,7 +1,5 @@
 """Requests that are too much work for one step are checked in several, and keep their order."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.settings import BrokerLayers, topic_config

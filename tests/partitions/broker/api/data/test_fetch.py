@@ -1,7 +1,5 @@
 """Fetch: limits, long polls, epochs, ids."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """ListOffsets, OffsetForLeaderEpoch, DeleteRecords."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

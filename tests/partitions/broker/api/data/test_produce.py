@@ -1,7 +1,5 @@
 """Produce: validation, acknowledgement levels, time-outs, leader hints."""
 
-from __future__ import annotations
-
 import struct
 from typing import Any
 

@@ -1,7 +1,5 @@
 """KIP-392: consumers are sent to the replica in their rack, and followers serve them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

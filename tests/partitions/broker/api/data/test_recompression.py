@@ -1,7 +1,5 @@
 """`compression.type` of a topic: what is stored is in its codec, and says the same."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Which batches have their records decoded, what is refused, and what is stored."""
 
-from __future__ import annotations
-
 import lz4.frame
 import pytest
 

@@ -1,7 +1,5 @@
 """What follows a refused batch of an idempotent producer does not take its place."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Fetch and ListOffsets when some partitions wait for an object store that hangs."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.api.data.list_offsets import WAITING_MAX

@@ -1,7 +1,5 @@
 """What the check of schemas costs, and its bounds."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

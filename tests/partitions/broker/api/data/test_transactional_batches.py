@@ -1,7 +1,5 @@
 """Batches of transactions wait for the transaction's coordinator, and keep their order."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A producer that begins above sequence 0 has to show by a retry that no earlier batch is due."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.api.data.unknown_producers import KEPT_US, REFUSALS_MAX, UnknownProducers

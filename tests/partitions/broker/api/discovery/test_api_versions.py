@@ -1,7 +1,5 @@
 """ApiVersions: features, and clients that have reached another broker than they meant."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Metadata and DescribeCluster: brokers, leaders, ids, automatic creation, the cache."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A leader that was not heard lately asks before it shows clients where the log ends."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """ListGroups and ListTransactions go in steps, and answer as they would in one."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.api.framework import listings

@@ -1,7 +1,5 @@
 """A request that takes several slices has the same result as one that is handled at once."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.api.framework import request_slices

@@ -1,7 +1,5 @@
 """Settings that reach other data need their permissions, on every path that takes settings."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

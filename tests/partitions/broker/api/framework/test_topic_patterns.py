@@ -1,7 +1,5 @@
 """Regular expressions of subscriptions. The expected values are those of RE2/J in Kafka 4.4."""
 
-from __future__ import annotations
-
 import random
 import re
 from itertools import product

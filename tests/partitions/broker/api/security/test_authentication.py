@@ -1,7 +1,5 @@
 """What a connection may do before, during and after its authentication."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """What clients and the controller are told about credentials."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

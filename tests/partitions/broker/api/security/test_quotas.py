@@ -1,7 +1,5 @@
 """DescribeClientQuotas and AlterClientQuotas."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

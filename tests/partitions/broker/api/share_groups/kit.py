@@ -1,8 +1,6 @@
 """Members of a share group, and a broker of fakes that leads their partitions and keeps their
 states."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import Any
 

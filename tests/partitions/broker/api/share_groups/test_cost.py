@@ -1,7 +1,5 @@
 """Paused records make the others no dearer."""
 
-from __future__ import annotations
-
 import cProfile
 
 import pytest

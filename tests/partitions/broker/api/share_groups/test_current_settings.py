@@ -1,7 +1,5 @@
 """What is stored for good waits for an image that is known to be current."""
 
-from __future__ import annotations
-
 from math import inf
 
 import pytest

@@ -1,7 +1,5 @@
 """Dead letters: from a record that failed to the topic that keeps it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

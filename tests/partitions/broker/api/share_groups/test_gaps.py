@@ -1,7 +1,5 @@
 """Offsets without records: members get none of them, and limits count only records."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,8 +1,6 @@
 """ShareGroupHeartbeat and ShareGroupDescribe: who is in a share group, and which partitions its
 members read."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """How far share groups are: shown, set and forgotten."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

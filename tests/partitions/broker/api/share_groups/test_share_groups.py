@@ -1,7 +1,5 @@
 """ShareFetch and ShareAcknowledge: from the partition's leader to the durable state."""
 
-from __future__ import annotations
-
 from math import inf
 
 import pytest

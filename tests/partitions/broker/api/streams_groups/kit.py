@@ -1,7 +1,5 @@
 """Requests of members of streams groups."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from partitions.protocol import wire

@@ -1,7 +1,5 @@
 """Members of streams groups, and what operators see of them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Members of a consumer, share or streams group, for tests that hold for all three kinds."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

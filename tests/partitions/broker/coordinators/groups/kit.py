@@ -1,7 +1,5 @@
 """Pieces of records, as Kafka lays them out."""
 
-from __future__ import annotations
-
 import struct
 
 

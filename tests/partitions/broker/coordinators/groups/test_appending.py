@@ -1,7 +1,5 @@
 """What is read from the log of groups is always what was committed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from heapq import heappop

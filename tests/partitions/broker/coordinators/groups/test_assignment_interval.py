@@ -1,7 +1,5 @@
 """Members that join together share one run of the assignor."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.coordinators.groups.assigned.members import NOTHING

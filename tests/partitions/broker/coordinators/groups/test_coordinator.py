@@ -1,7 +1,5 @@
 """Which offsets a group coordinator deletes by itself, and what it logs at its limits."""
 
-from __future__ import annotations
-
 import pytest
 from structlog.testing import capture_logs
 

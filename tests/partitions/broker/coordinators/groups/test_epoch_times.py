@@ -1,7 +1,5 @@
 """The times of groups' epochs are found without decoding the whole log a second time."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 from partitions.broker.coordinators.groups import epoch_times, records

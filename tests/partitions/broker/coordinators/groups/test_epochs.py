@@ -1,7 +1,5 @@
 """Groups outlive the 32 bits of their epoch."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A log that is loaded ends in the state of its records taken one by one."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 from functools import partial

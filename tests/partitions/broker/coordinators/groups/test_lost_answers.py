@@ -1,7 +1,5 @@
 """A member that misses an answer, and goes on as before, still gets its partitions."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.coordinators.groups.assigned.group import REPETITIONS_MAX

@@ -1,7 +1,5 @@
 """Offsets that are taken away in many appends: all of them, and nothing that came later."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Records of `__consumer_offsets`, byte for byte as Kafka lays them out."""
 
-from __future__ import annotations
-
 import struct
 
 import pytest

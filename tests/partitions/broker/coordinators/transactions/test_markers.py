@@ -1,7 +1,5 @@
 """Markers reach every partition that still exists."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import pytest

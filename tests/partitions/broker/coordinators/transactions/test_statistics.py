@@ -1,7 +1,5 @@
 """What the metrics say of a transaction that times out while a partition has no leader."""
 
-from __future__ import annotations
-
 from partitions.broker.coordinators.transactions.transaction import TransactionStatus
 from partitions.broker.replicas.interface import AppendOutcome
 from partitions.protocol.errors import ErrorCode

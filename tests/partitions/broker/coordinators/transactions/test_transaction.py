@@ -1,7 +1,5 @@
 """The rules of transactional ids, without a log."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

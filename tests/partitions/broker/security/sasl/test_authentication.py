@@ -1,7 +1,5 @@
 """The authentication of one connection, and re-authenticating."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.security.sasl.authentication import (

@@ -1,7 +1,5 @@
 """GSSAPI: the messages around those of Kerberos, which are plain text here."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.security.sasl.exchange import Authenticated, SaslFailed

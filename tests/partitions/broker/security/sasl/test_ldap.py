@@ -1,7 +1,5 @@
 """PLAIN with the users of an LDAP server, which is a function here."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.security.sasl import ldap

@@ -1,7 +1,5 @@
 """Searches for users, then authenticates as the entry that was found."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.security.sasl.exchange import SaslFailed

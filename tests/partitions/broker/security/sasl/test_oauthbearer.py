@@ -1,7 +1,5 @@
 """OAUTHBEARER: valid tokens, and all kinds of others."""
 
-from __future__ import annotations
-
 import hmac
 import json
 from base64 import b64encode, urlsafe_b64encode

@@ -1,7 +1,5 @@
 """PLAIN: one message with the password."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.security.sasl.exchange import UNKNOWN, WRONG, SaslFailed

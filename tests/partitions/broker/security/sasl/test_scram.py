@@ -1,7 +1,5 @@
 """SCRAM, by the example of RFC 7677, and what others than honest clients send."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from base64 import b64decode, b64encode

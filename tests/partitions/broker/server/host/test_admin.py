@@ -1,7 +1,5 @@
 """The admin port under clients that misbehave, on real sockets of this process."""
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import AsyncIterator, Iterator

@@ -1,7 +1,5 @@
 """Checks of authentication in threads: their number and time are limited."""
 
-from __future__ import annotations
-
 import threading
 
 import trio

@@ -1,7 +1,5 @@
 """The thread that disconnects clients while the event loop is blocked in a file operation."""
 
-from __future__ import annotations
-
 import os
 import socket
 import threading

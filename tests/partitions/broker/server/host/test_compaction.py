@@ -1,7 +1,5 @@
 """The processes that compact logs, on a real disk."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

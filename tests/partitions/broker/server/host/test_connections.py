@@ -1,7 +1,5 @@
 """Bounds on clients' connections, and the end of the idle ones."""
 
-from __future__ import annotations
-
 import socket
 import struct
 import subprocess

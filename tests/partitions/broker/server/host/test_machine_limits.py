@@ -1,7 +1,5 @@
 """The limits of memory and of threads, as the machine states them."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A broker's process: failures that nobody foresaw, and the memory of its threads."""
 
-from __future__ import annotations
-
 import platform
 import subprocess
 import sys

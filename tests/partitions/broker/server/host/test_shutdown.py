@@ -1,7 +1,5 @@
 """The order of a broker's end, and how long each part of it may take."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable
 from typing import Any

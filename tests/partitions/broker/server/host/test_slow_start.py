@@ -1,7 +1,5 @@
 """The admin port of a broker that is still opening its replicas."""
 
-from __future__ import annotations
-
 import socket
 
 import pytest

@@ -1,7 +1,5 @@
 """Clients that hold what others wait for are closed; the others, and slow ones alone, are not."""
 
-from __future__ import annotations
-
 import struct
 
 import pytest

@@ -1,7 +1,5 @@
 """What a service manager is told, on a socket of the test's own."""
 
-from __future__ import annotations
-
 import configparser
 import os
 import shutil

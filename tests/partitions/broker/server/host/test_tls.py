@@ -1,7 +1,5 @@
 """TLS contexts from settings, and who is at the other end."""
 
-from __future__ import annotations
-
 import re
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """A log whose records have keys, with compactions at any time, next to a list of its entries."""
 
-from __future__ import annotations
-
 from random import Random
 
 from partitions.broker.storage import PartitionLog

@@ -1,7 +1,5 @@
 """Compaction keeps the latest value of every key, whatever was written before."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 from typing import Any

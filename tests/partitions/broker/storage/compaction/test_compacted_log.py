@@ -1,7 +1,5 @@
 """A log that is compacted, against a list of its entries."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 

@@ -1,7 +1,5 @@
 """The tests of compacted logs notice faults that are put in."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Compaction adapts to the memory limit, unless the operator has set its buffer."""
 
-from __future__ import annotations
-
 import sys
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """A follower that needs compacted entries gets the files."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 

@@ -1,7 +1,5 @@
 """A log that grows and is compacted again and again, next to a list of everything written."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import NamedTuple
 

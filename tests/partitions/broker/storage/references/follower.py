@@ -1,7 +1,5 @@
 """An engine with partition logs on a virtual disk, and a scripted leader that notes its acks."""
 
-from __future__ import annotations
-
 from copy import copy
 from random import Random
 

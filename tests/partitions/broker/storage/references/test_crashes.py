@@ -1,8 +1,6 @@
 """The process ends after every call to the disk, and at every sync: no acknowledged batch is lost,
 no other appears, and no crash is taken for corruption."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from itertools import count
 from random import Random

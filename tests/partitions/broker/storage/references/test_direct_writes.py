@@ -1,8 +1,6 @@
 """A follower's large appends wait in a queue for their sync, which writes them past the page cache.
 Nobody can tell, not after a crash either."""
 
-from __future__ import annotations
-
 import errno
 from contextlib import closing
 from itertools import count

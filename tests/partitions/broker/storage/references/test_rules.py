@@ -1,7 +1,5 @@
 """What is written once, what that costs, and what damage to it means."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.storage import FileLimits

@@ -1,7 +1,5 @@
 """What recycling costs, and crashes while it frees several segments or passes a paused group."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

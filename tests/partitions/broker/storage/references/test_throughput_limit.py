@@ -1,7 +1,5 @@
 """When small batches are written once, judged by bytes and virtual time."""
 
-from __future__ import annotations
-
 from itertools import groupby
 from random import Random
 

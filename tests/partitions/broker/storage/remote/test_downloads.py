@@ -1,7 +1,5 @@
 """Stalled downloads are repeated, and a store that is slow for all requests is spared."""
 
-from __future__ import annotations
-
 from itertools import count
 
 import pytest

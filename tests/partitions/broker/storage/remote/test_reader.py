@@ -1,7 +1,5 @@
 """Reads from a store that is slow, fails, or has other objects than were uploaded."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.storage.readers.waits import SWEEP_US

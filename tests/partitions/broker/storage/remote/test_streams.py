@@ -1,7 +1,5 @@
 """Consumers of more remote partitions than the cache has space for."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

@@ -1,7 +1,5 @@
 """A log with a remote tier: its entries, its start, restarts, snapshots, and what consumers see."""
 
-from __future__ import annotations
-
 import tracemalloc
 from dataclasses import replace
 from random import Random

@@ -1,7 +1,5 @@
 """A modelled log with an object store in memory, and a stand-in for the leader's work."""
 
-from __future__ import annotations
-
 from random import Random
 
 from partitions.broker.storage import reading

@@ -1,7 +1,5 @@
 """When the leader's clock goes into the log, and what expires by it."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

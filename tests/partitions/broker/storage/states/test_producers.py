@@ -1,7 +1,5 @@
 """ProducerTable against an oracle that keeps every batch and searches."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Large tables of producers are saved seldom and in the background, and are still always right."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Transactions of a log against an oracle that searches the whole log each time."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """Pages of a few records, so that small logs have many."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.storage.log import partition_log

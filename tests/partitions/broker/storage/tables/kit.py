@@ -1,7 +1,5 @@
 """Logs with a catalog, and with several pages in each sidecar."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 

@@ -1,7 +1,5 @@
 """The catalog: a start reads little, and never takes a row for true that is not."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Tables that stay on disk: the same answers, with little memory and few reads."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Damage that the scrub finds: an index is rebuilt, anything else is corruption."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -6,8 +6,6 @@ The source is a model, so that a seed has many cycles. Each step runs one proces
 request, and every change of the bucket is checked.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from contextlib import suppress

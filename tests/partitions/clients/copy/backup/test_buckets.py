@@ -1,7 +1,5 @@
 """What `quorate backup prune` reports about real buckets."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

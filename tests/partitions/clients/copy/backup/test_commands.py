@@ -1,7 +1,5 @@
 """What create, verify, prune and restore choose and say, on simulated clusters."""
 
-from __future__ import annotations
-
 from functools import wraps
 
 import pytest

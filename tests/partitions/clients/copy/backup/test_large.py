@@ -1,7 +1,5 @@
 """What many recovery points and many schemas cost, on simulated clusters."""
 
-from __future__ import annotations
-
 import gc
 
 import pytest

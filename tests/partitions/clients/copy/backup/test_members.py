@@ -1,7 +1,5 @@
 """A restore into a running cluster looks at the members of the groups whose offsets it brings."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.copy.backup.restore import RestoreOptions

@@ -1,7 +1,5 @@
 """Prunes beside writers. Each rule of their protocol has a mutant that the simulation catches."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

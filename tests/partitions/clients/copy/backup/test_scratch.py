@@ -1,7 +1,5 @@
 """The listings of a long history need little memory."""
 
-from __future__ import annotations
-
 import tempfile
 import tracemalloc
 from random import Random

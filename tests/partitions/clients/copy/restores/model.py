@@ -3,8 +3,6 @@
 This module imports nothing from the copier. It reads the bucket as backup-format.md describes it.
 """
 
-from __future__ import annotations
-
 import gzip
 import json
 from dataclasses import dataclass, field, replace

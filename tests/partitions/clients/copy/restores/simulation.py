@@ -5,8 +5,6 @@ python -m tests.partitions.clients.copy.restores.simulation [SEEDS [FIRST]]
 With one seed, it prints each step and each message.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections import Counter

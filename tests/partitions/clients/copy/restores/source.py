@@ -1,7 +1,5 @@
 """Draws the life of a source cluster with its backups, and notes each moment in the model."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 from dataclasses import replace

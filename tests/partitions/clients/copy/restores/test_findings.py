@@ -1,7 +1,5 @@
 """The rules of a restore that need no cluster: what it compares and prints."""
 
-from __future__ import annotations
-
 import json
 from string import Formatter
 

@@ -1,7 +1,5 @@
 """What a restore reports, where the simulation draws no such life or accepts several answers."""
 
-from __future__ import annotations
-
 from unittest.mock import AsyncMock, patch
 
 import pytest

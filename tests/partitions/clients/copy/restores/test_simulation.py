@@ -1,7 +1,5 @@
 """Seeds of the simulation of restores, and the mistakes that it must find."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.copy.backup import (

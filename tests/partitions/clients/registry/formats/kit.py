@@ -1,7 +1,5 @@
 """What the tests of the formats share."""
 
-from __future__ import annotations
-
 import json
 
 from partitions.clients.registry import formats

@@ -1,7 +1,5 @@
 """Avro: the stored text, the rules of schema resolution, and values as JSON."""
 
-from __future__ import annotations
-
 import io
 import json
 from datetime import UTC, date, datetime, time

@@ -1,7 +1,5 @@
 """The encoders keep a value, refuse it, or say that they change it."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """JSON Schema: the stored text, references, the rules of change, and values."""
 
-from __future__ import annotations
-
 import json
 import socket
 from enum import Enum

@@ -1,7 +1,5 @@
 """What all formats share: the seven levels, the reasons, and the limits."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Protobuf: text and descriptors, imports, the rules of change, and values as JSON."""
 
-from __future__ import annotations
-
 import base64
 import json
 from pathlib import Path

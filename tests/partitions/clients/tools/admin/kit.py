@@ -1,7 +1,5 @@
 """Dead letters for tests of replays."""
 
-from __future__ import annotations
-
 from partitions.protocol.records import Record
 
 

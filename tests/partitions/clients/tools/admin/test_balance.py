@@ -1,7 +1,5 @@
 """What `quorate cluster balance` makes of the brokers' answers, and what it shows."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """Health reaches the commands by its own request."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.tools.admin import broker_views

@@ -1,7 +1,5 @@
 """The number of records between two offsets."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

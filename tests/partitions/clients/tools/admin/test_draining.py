@@ -1,7 +1,5 @@
 """`quorate broker drain`: what a broker leads, and the wait until that is nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

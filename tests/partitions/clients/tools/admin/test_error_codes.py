@@ -1,7 +1,5 @@
 """Error codes of a release that is newer than this command."""
 
-from __future__ import annotations
-
 import pytest
 from confluent_kafka import KafkaError
 

@@ -1,7 +1,5 @@
 """Offsets as CSV and reassignments as JSON, as Kafka's tools and spreadsheets write them."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

@@ -1,7 +1,5 @@
 """`topic add-partitions` and `apply` part no key from its records unnoticed."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.acls import AclOperation

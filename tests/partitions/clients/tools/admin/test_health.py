@@ -1,7 +1,5 @@
 """What `quorate cluster status` concludes from the brokers' answers, and how it gets them."""
 
-from __future__ import annotations
-
 import json
 import socket
 from collections.abc import Iterator

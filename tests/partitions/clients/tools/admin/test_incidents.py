@@ -1,7 +1,5 @@
 """Health and `can-stop` name a slow broker and a broken link, and leaders return on request."""
 
-from __future__ import annotations
-
 import pytest
 
 from cli.exits import ExitCode

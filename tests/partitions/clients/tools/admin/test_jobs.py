@@ -1,7 +1,5 @@
 """Every job of a queue is done, kept or reported, in a simulated cluster."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from random import Random

@@ -1,7 +1,5 @@
 """What a read says if open transactions have held back records."""
 
-from __future__ import annotations
-
 from partitions.clients.tools.admin.open_transactions import held_back_failure
 
 

@@ -1,7 +1,5 @@
 """Pages of dead letters."""
 
-from __future__ import annotations
-
 from partitions.clients.kafka import TopicPartition
 from partitions.clients.kafka.sockets import run
 from partitions.clients.tools.admin.queues.origins import PAGE_BYTES, read_page

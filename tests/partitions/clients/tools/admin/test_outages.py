@@ -1,7 +1,5 @@
 """Health is not `ok` while a client could not write, read or join a group."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Commands ask for tiers and compaction with our own requests."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """How far partitions are that move."""
 
-from __future__ import annotations
-
 from partitions.clients.tools.admin.reassignments.progress import (
     MoveSample,
     Pace,

@@ -1,7 +1,5 @@
 """Where the replicas of a broker go that leaves."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.decisions.balance import Nodes, TopicAndPartition

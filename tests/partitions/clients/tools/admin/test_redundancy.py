@@ -1,7 +1,5 @@
 """A replica counts only if it has caught up: in health, in the metrics, and before a stop."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from functools import partial

@@ -1,7 +1,5 @@
 """Queues are looked up, and their dead letters sent back, in a simulated cluster."""
 
-from __future__ import annotations
-
 import json
 from itertools import count
 from random import Random

@@ -1,7 +1,5 @@
 """The schema ids that a restore from the object store finds in a sample of records."""
 
-from __future__ import annotations
-
 from random import Random
 
 from partitions.clients.tools.admin.tiering.schema_ids import ids_in

@@ -1,7 +1,5 @@
 """TLS and authentication of the commands; tests/live has them with real brokers."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 import subprocess

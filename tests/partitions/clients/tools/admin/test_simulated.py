@@ -1,7 +1,5 @@
 """Administrative commands against simulated brokers."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The health of the brokers' store, and when it still needs a broker."""
 
-from __future__ import annotations
-
 import pytest
 
 from partitions.clients.tools.admin.store import BrokerStoreView, obstacle, problems

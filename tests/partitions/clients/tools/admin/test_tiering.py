@@ -1,7 +1,5 @@
 """`topic describe` and `topic restore` against simulated brokers and their bucket."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

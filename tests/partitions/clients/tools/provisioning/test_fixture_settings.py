@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 
 from cli.dev import directories

@@ -1,7 +1,5 @@
 """A registry of another make: it gives the responses that a test has prepared, in chunks."""
 
-from __future__ import annotations
-
 import json
 import ssl
 import threading

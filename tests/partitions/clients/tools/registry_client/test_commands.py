@@ -1,7 +1,5 @@
 """`quorate schema` with a registry of another make. The manual's page uses ours."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

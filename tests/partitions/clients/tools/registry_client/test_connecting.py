@@ -1,7 +1,5 @@
 """Which registry is asked, and with which TLS and credentials."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 

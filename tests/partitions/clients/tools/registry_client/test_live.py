@@ -1,7 +1,5 @@
 """`produce`, `apply` and `schema` agree with a real registry and with Confluent's serializers."""
 
-from __future__ import annotations
-
 import base64
 import json
 import subprocess

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 
 from metadata.input.files import InvalidFile

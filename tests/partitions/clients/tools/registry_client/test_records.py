@@ -1,7 +1,5 @@
 """`consume --decode`, and `produce` with schemas."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 from uuid import UUID

@@ -1,7 +1,5 @@
 """Decoded lines are produced again with their own types, also into another registry."""
 
-from __future__ import annotations
-
 import io
 import json
 

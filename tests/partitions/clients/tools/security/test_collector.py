@@ -1,7 +1,5 @@
 """The ports at which `quorate security check` looks for certificates."""
 
-from __future__ import annotations
-
 from partitions.clients.tools.security.collector import _secure_ports
 from tests.partitions.clients.tools.security.test_rules import settings
 

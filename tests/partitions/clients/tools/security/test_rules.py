@@ -1,7 +1,5 @@
 """What `quorate security check` finds, from settings as brokers have them."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

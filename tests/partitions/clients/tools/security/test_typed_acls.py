@@ -1,7 +1,5 @@
 """What a person types gives the ACL that was meant, or an error."""
 
-from __future__ import annotations
-
 import pytest
 
 from metadata.cluster.acls import AclOperation, AclPermission, AclResourceType, PatternType

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 
 from tests.partitions.clients.tools.registry_client.conftest import registry

@@ -1,7 +1,5 @@
 """Decodes values as a table does, with a prepared registry and without a broker."""
 
-from __future__ import annotations
-
 import io
 
 import fastavro

@@ -1,7 +1,5 @@
 """Topics in memory, for `quorate sql` and `read_table` without a broker."""
 
-from __future__ import annotations
-
 import json
 from decimal import Decimal
 from types import SimpleNamespace

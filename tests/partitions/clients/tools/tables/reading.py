@@ -1,7 +1,5 @@
 """What a table reads from a cluster. `make interop` runs these checks on Apache Kafka too."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from functools import partial

@@ -1,7 +1,5 @@
 """`quorate.read_table` and `quorate sql` with a real broker."""
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """A query is right, or says why it cannot be."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -1,7 +1,5 @@
 """`read_table` understands the arguments that choose a cluster as the commands do."""
 
-from __future__ import annotations
-
 import pytest
 from quorate import read_table
 

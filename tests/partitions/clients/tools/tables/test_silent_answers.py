@@ -1,7 +1,5 @@
 """Neither JSON, nor the sample, nor a range changes an answer without a word."""
 
-from __future__ import annotations
-
 import json
 import re
 import warnings

@@ -1,7 +1,5 @@
 """What a deletion means for the records of a table."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """A table reads every record that is valid by its schema, and widens a column only if it must."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Versions of a schema are read as the newest written one reads them."""
 
-from __future__ import annotations
-
 import io
 import json
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """A simulated consumer: it joins, syncs, sends heartbeats, and has mishaps."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from partitions.broker.coordinators.groups.classic.messages import (

@@ -1,7 +1,5 @@
 """Small deliberate mistakes in the group, each of which the simulation must notice."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 

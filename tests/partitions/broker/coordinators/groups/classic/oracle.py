@@ -1,7 +1,5 @@
 """What must be true of a group at every step, kept apart from the group's own books."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 
 from partitions.broker.coordinators.groups.classic.group import ClassicGroup

@@ -1,7 +1,5 @@
 """What callers must not do, and settings that make no sense."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What members agree on, and how many there may be."""
 
-from __future__ import annotations
-
 from partitions.broker.coordinators.groups.settings import ClassicGroupSettings
 from tests.partitions.broker.coordinators.groups.classic.transcript import check
 

@@ -1,7 +1,5 @@
 """JoinGroup: ids, delays and time-outs."""
 
-from __future__ import annotations
-
 from partitions.broker.coordinators.groups.settings import ClassicGroupSettings
 from tests.partitions.broker.coordinators.groups.classic.transcript import check
 

@@ -1,7 +1,5 @@
 """Heartbeats, leaving, offset commits and connections."""
 
-from __future__ import annotations
-
 from tests.partitions.broker.coordinators.groups.classic.transcript import check
 
 

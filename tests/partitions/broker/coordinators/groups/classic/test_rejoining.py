@@ -1,7 +1,5 @@
 """Joining again, and what makes a group rebalance."""
 
-from __future__ import annotations
-
 from tests.partitions.broker.coordinators.groups.classic.transcript import check
 
 

@@ -1,7 +1,5 @@
 """Many histories of one group with all that can go wrong, and mistakes that they must show."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.partitions.broker.coordinators.groups.classic.mutants import MUTANTS, Mutant

@@ -1,7 +1,5 @@
 """Static members (KIP-345)."""
 
-from __future__ import annotations
-
 from tests.partitions.broker.coordinators.groups.classic.transcript import check
 
 

@@ -1,7 +1,5 @@
 """SyncGroup: assignments and their record."""
 
-from __future__ import annotations
-
 from tests.partitions.broker.coordinators.groups.classic.transcript import check
 
 

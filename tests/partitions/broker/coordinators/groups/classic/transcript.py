@@ -21,8 +21,6 @@ plays the commands and gives the transcript with what really came out; a test co
     drop, delete, describe, snapshot
 """
 
-from __future__ import annotations
-
 import textwrap
 from dataclasses import dataclass, field
 

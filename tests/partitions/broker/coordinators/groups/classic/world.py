@@ -1,7 +1,5 @@
 """A group, its clients, its log and its bad luck: one seed is one history."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable
 from random import Random

@@ -1,7 +1,5 @@
 """How partitions are shared: evenly, and with as few moves as possible."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

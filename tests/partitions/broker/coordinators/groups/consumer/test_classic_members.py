@@ -1,7 +1,5 @@
 """Members of the classic protocol in a consumer group."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

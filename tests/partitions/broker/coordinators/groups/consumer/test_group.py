@@ -1,7 +1,5 @@
 """What a consumer group answers to its members, and when it puts them out."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Records of consumer groups, byte for byte as Apache Kafka 4.4 writes them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

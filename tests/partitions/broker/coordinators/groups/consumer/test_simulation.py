@@ -1,8 +1,6 @@
 """Many histories of a group: members come, leave, are silent and lose answers; topics grow; the
 coordinator is replaced by one that only has the committed records."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 

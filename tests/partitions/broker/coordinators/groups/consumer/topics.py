@@ -1,7 +1,5 @@
 """The cluster's topics, as a test has them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

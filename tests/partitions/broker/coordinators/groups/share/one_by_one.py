@@ -1,8 +1,6 @@
 """A share partition as it would be without ranges: a state for each record. It checks the real one
 after every step of a random history."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import NamedTuple
 

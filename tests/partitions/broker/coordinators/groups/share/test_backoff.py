@@ -1,7 +1,5 @@
 """Records of a share group pause between their deliveries."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

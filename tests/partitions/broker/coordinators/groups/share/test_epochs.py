@@ -1,7 +1,5 @@
 """The epochs of a share partition's state start again, and what they have fenced stays fenced."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

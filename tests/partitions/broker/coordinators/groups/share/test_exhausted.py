@@ -1,7 +1,5 @@
 """What a share group does by default, above all with records that use up their deliveries."""
 
-from __future__ import annotations
-
 from math import inf
 
 import pytest

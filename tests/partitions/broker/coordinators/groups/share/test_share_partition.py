@@ -1,7 +1,5 @@
 """Which records of a share group are delivered, again, and no more."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The durable states of share groups, and who may write them."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """A streams application for tests: it counts words of topic `lines`, in two steps."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from partitions.broker.coordinators.groups.assigned.requests import JOINS

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 
 from partitions.broker.coordinators.groups.streams import internal_topics
