@@ -276,7 +276,7 @@ def _consumer(options: dict[str, Any], number: int) -> Consumer:
     return Consumer({"bootstrap.servers": options["bootstrap"], "group.id": group})
 
 
-def _repeat(operation: Callable[[T], None], client: T, end: float) -> int:
+def _repeat[T](operation: Callable[[T], None], client: T, end: float) -> int:
     count = 0
     while time.perf_counter() < end:
         operation(client)
@@ -284,7 +284,7 @@ def _repeat(operation: Callable[[T], None], client: T, end: float) -> int:
     return count
 
 
-def _together(
+def _together[T](
     options: dict[str, Any],
     connect: Callable[[int], T],
     work: Callable[[T, float], int],

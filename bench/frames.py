@@ -37,7 +37,7 @@ def client_of(to: Address, timeout_s: float = TIMEOUT_S, retry: RetryPolicy = NO
     return Client(Sockets("bench"), [to], timeout_s=timeout_s, retry=retry, versions=versions)
 
 
-def ask(to: Address, request: wire.Request[R], version: int) -> R:
+def ask[R: wire.Response](to: Address, request: wire.Request[R], version: int) -> R:
     """One request over a new connection. Raises ClientError, also for a code in the response."""
     with closing(client_of(to)) as client:
         return run(client.request(to, request, version=version))

@@ -36,7 +36,7 @@ class _Expired(BaseException):
     """Interrupts a call. Like KeyboardInterrupt, it passes a retry loop's `except Exception`."""
 
 
-def in_thread(what: str, seconds: float, call: Callable[[], T]) -> T:
+def in_thread[T](what: str, seconds: float, call: Callable[[], T]) -> T:
     """Make a call in a new thread, and wait for it. Raise Overdue if it has to be abandoned."""
     result = Future[T]()
 
@@ -52,7 +52,7 @@ def in_thread(what: str, seconds: float, call: Callable[[], T]) -> T:
     return result.result()
 
 
-def in_main_thread(
+def in_main_thread[T](
     what: str,
     seconds: float,
     call: Callable[[], T],

@@ -13,7 +13,7 @@ _BOOLEANS: Final = {"true": True, "yes": True, "false": False, "no": False}
 _KINDS: Final = {int: "a whole number", float: "a number", bool: "true or false"}
 
 
-class Option(Generic[V]):
+class Option[V: (str, int, float, bool)]:
     """Declares an option of an adapter, as a class attribute that the command line can set.
 
         replicas = Option(3, "copies of each key")
@@ -95,7 +95,7 @@ def _values(adapter: type, given: Mapping[str, str]) -> dict[str, Any]:
     return values
 
 
-def configured(adapter: type[T], given: Mapping[str, str]) -> type[T]:
+def configured[T](adapter: type[T], given: Mapping[str, str]) -> type[T]:
     """Return a subclass of the adapter whose options have the given values.
 
     Raise Unsuitable if an option is unknown or its value is invalid.

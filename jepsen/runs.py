@@ -125,7 +125,7 @@ class _Observed(NamedTuple):
     """The moment from which the history's times count."""
 
 
-def _ask_class(adapter: type[System], method: str, argument: object, default: T) -> T:
+def _ask_class[T](adapter: type[System], method: str, argument: object, default: T) -> T:
     """Call an optional class method of an adapter. Return `default` if it has none."""
     if not hasattr(adapter, method):
         return default

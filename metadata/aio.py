@@ -155,7 +155,7 @@ async def _wait_until_open(thread: StoreThread) -> None:
         timer.cancel()
 
 
-def _call(
+def _call[**P, T](
     method: Callable[Concatenate[on_trio.Store, P], Awaitable[T]],
 ) -> Callable[Concatenate[Store, P], Coroutine[Any, Any, T]]:
     @wraps(method)
@@ -169,7 +169,7 @@ def _call(
     return call
 
 
-def _in_caller(
+def _in_caller[**P, T](
     method: Callable[Concatenate[on_trio.Store, P], T],
 ) -> Callable[Concatenate[Store, P], T]:
     """Wrap a method that only awaits other methods of its store, and so can run on asyncio."""
@@ -181,7 +181,7 @@ def _in_caller(
     return call
 
 
-async def _shielded(work: SignalSafeFuture[T]) -> T:
+async def _shielded[T](work: SignalSafeFuture[T]) -> T:
     """Wait for work of the store's thread that goes on if the caller is cancelled.
 
     `asyncio.wrap_future` would run Python code in a callback of the loop. If a signal handler
@@ -263,7 +263,7 @@ async def _inside(
     await _shielded(holding.leave())
 
 
-def _block(
+def _block[**P, T](
     method: Callable[Concatenate[on_trio.Store, P], AbstractAsyncContextManager[T]],
 ) -> Callable[Concatenate[Store, P], AbstractAsyncContextManager[T]]:
     @asynccontextmanager

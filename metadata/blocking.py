@@ -69,7 +69,7 @@ def connect(*addresses: str, **options: Unpack[ConnectOptions]) -> Store:
     return Store(lambda: client.connect(*addresses, **options))
 
 
-class Held(Generic[T_co]):
+class Held[T_co]:
     """The lease, lock or leadership that a `with` block holds.
 
     The wrapped object is `it`, whose attributes are available here too.
@@ -140,7 +140,7 @@ class Held(Generic[T_co]):
         self._lost = True
 
 
-def _result(thread: StoreThread, work: ThreadWork[T]) -> T:
+def _result[T](thread: StoreThread, work: ThreadWork[T]) -> T:
     try:
         return work.result()
     finally:
@@ -151,7 +151,7 @@ def _proclaim(thread: StoreThread, leadership: Leadership, value: Key) -> None:
     _result(thread, thread.start(partial(leadership.proclaim, value)))
 
 
-def _call(
+def _call[**P, T](
     method: Callable[Concatenate[on_trio.Store, P], Awaitable[T]],
 ) -> Callable[Concatenate[Store, P], T]:
     @wraps(method)
@@ -174,7 +174,7 @@ class _Awaitable:
         return call
 
 
-def _run(coroutine: Coroutine[Any, Any, T]) -> T:
+def _run[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine that only awaits an `_Awaitable`, in this thread."""
     try:
         coroutine.send(None)
@@ -183,7 +183,7 @@ def _run(coroutine: Coroutine[Any, Any, T]) -> T:
     raise AssertionError("the coroutine waits for an event loop")
 
 
-def _in_caller(
+def _in_caller[**P, T](
     method: Callable[Concatenate[on_trio.Store, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[Store, P], T]:
     """Wrap a method that only awaits other methods of its store, and so can run in any thread."""
@@ -195,7 +195,7 @@ def _in_caller(
     return call
 
 
-def _paged(
+def _paged[**P](
     method: Callable[Concatenate[on_trio.Store, P], Pages],
 ) -> Callable[Concatenate[Store, P], Iterator[KeyValues]]:
     @wraps(method)
@@ -221,7 +221,7 @@ def _left(holding: HeldBlock) -> Iterator[None]:
     holding.leave().result()
 
 
-def _block(
+def _block[**P, T](
     method: Callable[Concatenate[on_trio.Store, P], AbstractAsyncContextManager[T]],
 ) -> Callable[Concatenate[Store, P], AbstractContextManager[Held[T]]]:
     @contextmanager

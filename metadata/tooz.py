@@ -57,7 +57,7 @@ def translated() -> Iterator[None]:
         raise tooz.ToozError(str(error)) from error
 
 
-class Block(Generic[T]):
+class Block[T]:
     """Keeps a `with` block of the store open across calls, as tooz's API requires."""
 
     def __init__(self, block: AbstractContextManager[blocking.Held[T]]) -> None:

@@ -5,13 +5,13 @@ from typing import Generic, TypeVar
 N = TypeVar("N", int, float)
 
 
-def pause_after(failures: int, first: N, longest: N) -> N:
+def pause_after[N: (int, float)](failures: int, first: N, longest: N) -> N:
     """Return the pause after `failures` consecutive failures: 0 for none, then `first`, doubling up
     to `longest`."""
     return min(first * (1 << min(failures - 1, 62)), longest) if failures else 0
 
 
-class Backoff(Generic[N]):
+class Backoff[N: (int, float)]:
     """Counts the consecutive failures of one operation, and doubles the pause before each retry."""
 
     __slots__ = ("_first", "_longest", "failures")

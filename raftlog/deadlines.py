@@ -19,7 +19,7 @@ STALE_MAX: Final = 1_000
 number of current deadlines by this much."""
 
 
-class Deadlines(Generic[T]):
+class Deadlines[T: Hashable]:
     """Tracks one deadline for each of many items, and calls `on_due(item, passed_us)` when it has
     passed. If a deadline was moved later, the call still comes at the earlier time.
 

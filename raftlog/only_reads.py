@@ -15,7 +15,7 @@ F = TypeVar("F", bound=Callable[..., object])
 _marked: set[tuple[str, str]] = set()
 
 
-def only_reads(function: F) -> F:
+def only_reads[F: Callable[..., object]](function: F) -> F:
     """Mark `function` as changing no state, so that an unexpected exception in it does not end the
     process, although its module is one in which exceptions are fatal (see `raftlog.boundary`). The
     exception is still fatal if it also passes through unmarked code of such a module.

@@ -26,7 +26,7 @@ T = TypeVar("T")
 E = TypeVar("E", bound=Exception)
 
 
-class Call(Generic[T]):
+class Call[T]:
     """Awaits a function that takes a callback: `await Call(partial(store.delete, keys))`.
 
     The callback may be called at once or later, and only its first call counts. An exception that
@@ -52,7 +52,7 @@ def soon(reactor: Reactor) -> Call[None]:
     return Call(lambda done: reactor.call_soon(partial(done, None)))
 
 
-async def unblocked(work: Callable[[], Awaitable[T]]) -> T:
+async def unblocked[T](work: Callable[[], Awaitable[T]]) -> T:
     """Await `work()`. Whenever it raises WouldBlock, wait for the disk read and start it over.
     Raises ReadFailed if that read fails."""
     while True:
@@ -181,10 +181,12 @@ class _Driver:
 
 
 @overload
-def run(work: Coroutine[Any, Any, T], done: Callable[[T], None]) -> None: ...
+def run[T](work: Coroutine[Any, Any, T], done: Callable[[T], None]) -> None: ...
 @overload
-def run(work: Coroutine[Any, Any, T], done: Callable[[T | E], None], expected: type[E]) -> None: ...
-def run(work: Coroutine[Any, Any, T], done: Callable[[Any], None], expected: Any = ()) -> None:
+def run[T, E: Exception](
+    work: Coroutine[Any, Any, T], done: Callable[[T | E], None], expected: type[E]
+) -> None: ...
+def run[T](work: Coroutine[Any, Any, T], done: Callable[[Any], None], expected: Any = ()) -> None:
     """Start the coroutine `work` now, and pass its result or an `expected` exception to `done`.
 
     Any other exception propagates to the caller of `run`, or of the callback that last resumed the

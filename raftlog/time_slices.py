@@ -66,7 +66,7 @@ class TimeSlices:
             call_after_sockets(self._reactor, self._run)
 
 
-def slices(items: Iterable[T], size: int) -> Iterator[list[T]]:
+def slices[T](items: Iterable[T], size: int) -> Iterator[list[T]]:
     """Yield the items in lists of `size`. The last list may be shorter."""
     rest = iter(items)
     while some := list(islice(rest, size)):

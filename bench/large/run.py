@@ -89,7 +89,7 @@ def _check_space(rows: tuple[str, ...], sizes: Sizes) -> None:
             )
 
 
-def measure_row(
+def measure_row[S](
     row: str, measure: Callable[[Path, S, Report], None], sizes: S, report: Report
 ) -> bool:
     """A row that fails does not cost the others."""

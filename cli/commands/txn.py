@@ -434,7 +434,7 @@ async def _abort_hanging(
     return topic_partition._asdict() | {"start_offset": start_offset, "outcome": "aborted"}
 
 
-async def _confirmed(
+async def _confirmed[T](
     find: Callable[[], Awaitable[T]], question: Callable[[T], str], yes: bool
 ) -> T:
     """Find a transaction, ask the user to confirm its abort unless `yes` is set, and return it.

@@ -147,7 +147,7 @@ class ThreadedObjects:
         await _in_thread(lambda _: self._backend.delete(keys))
 
 
-async def _in_thread(call: Callable[[Callable[[], None]], T]) -> T:
+async def _in_thread[T](call: Callable[[Callable[[], None]], T]) -> T:
     """Run `call` in a thread, and fail after SILENCE_S without progress.
 
     `call` gets a function with which it reports progress.

@@ -34,7 +34,7 @@ USUAL_CYCLE_S: Final = 30.0
 than this. Otherwise they would fill the log of a process that runs for months."""
 
 
-def run(work: Callable[[], Awaitable[T]]) -> T:
+def run[T](work: Callable[[], Awaitable[T]]) -> T:
     """Run `work` on trio and return its result. Errors of the client and the copier are translated
     into those of commands."""
     configure("text", "stderr")
@@ -69,7 +69,7 @@ def client_of(target: Target, settings_option: str = "--client-config") -> Itera
         yield client
 
 
-async def beside(work: Coroutine[Any, Any, T], *others: Coroutine[Any, Any, object]) -> T:
+async def beside[T](work: Coroutine[Any, Any, T], *others: Coroutine[Any, Any, object]) -> T:
     """Await `work` and return its result. The coroutines `others` run concurrently, and are
     cancelled when `work` finishes. If any of them fails, its exception is raised directly, not
     inside an ExceptionGroup."""

@@ -113,7 +113,7 @@ async def _transactional_ids(client: Client, address: Address) -> list[str]:
     return [each.transactional_id for response in found for each in response.transaction_states]
 
 
-async def _of_all(client: Client, request: wire.Request[R]) -> list[R]:
+async def _of_all[R: "wire.Response"](client: Client, request: wire.Request[R]) -> list[R]:
     """Send the request to all brokers, since each lists only what it coordinates. Return the
     responses that arrive in time."""
     brokers = (await client.brokers()).items()

@@ -17,7 +17,7 @@ from metadata.input import units
 T = TypeVar("T")
 
 
-def _read(
+def _read[T](
     kind: ParamType[Any],
     reader: Callable[[str], T],
     value: Any,

@@ -39,7 +39,7 @@ class BlockingClientAdapter:
         run(self._client.close())
 
 
-def ask(broker: Address, look: Work[T], security: Security = NO_SECURITY) -> T | None:
+def ask[T](broker: Address, look: Work[T], security: Security = NO_SECURITY) -> T | None:
     """Call `look` with a new client of this broker, and return its result, or None if it fails."""
     try:
         with closing(new_client(sockets(security), [broker], LOOK_S)) as client:
@@ -48,7 +48,7 @@ def ask(broker: Address, look: Work[T], security: Security = NO_SECURITY) -> T |
         return None
 
 
-def ask_any(brokers: Iterable[Address], work: Work[T], security: Security = NO_SECURITY) -> T:
+def ask_any[T](brokers: Iterable[Address], work: Work[T], security: Security = NO_SECURITY) -> T:
     """Call `work` with a client of each broker in turn, and return the first result.
 
     Raise Failed if a broker responds with an error code, and Unknown if none responds.

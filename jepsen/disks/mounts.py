@@ -133,7 +133,7 @@ def _attach(image: int) -> tuple[str, int]:
     return name, device
 
 
-def _while_busy(call: Callable[[], T]) -> T:
+def _while_busy[T](call: Callable[[], T]) -> T:
     deadline = time.monotonic() + BUSY_S
     while True:
         try:

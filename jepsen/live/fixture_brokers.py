@@ -244,7 +244,7 @@ def _say(document: object) -> None:
     sys.stdout.flush()
 
 
-def _named(names: type[E], wanted: str) -> E:
+def _named[E: IntEnum](names: type[E], wanted: str) -> E:
     """Find a member of an enumeration. `OffsetCommit` also matches OFFSET_COMMIT."""
     plain = {name.replace("_", ""): value for name, value in names.__members__.items()}
     found = plain.get(wanted.upper().replace("_", ""))

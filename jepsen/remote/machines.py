@@ -153,7 +153,7 @@ def _rules(node: int, effect: Effect, links: Iterable[Link]) -> list[str]:
     return sorted(f"{effect}_{_name(link)}" for link in own)
 
 
-def _for_each(keys: Iterable[K], work: Callable[[K], object]) -> None:
+def _for_each[K](keys: Iterable[K], work: Callable[[K], object]) -> None:
     """Call `work` for all keys in parallel. If any call raises Unsuitable, raise one with all
     reasons."""
 

@@ -77,7 +77,7 @@ class ThreadLoop:
         return callback
 
 
-class _Job(Generic[T]):
+class _Job[T]:
     """Work that the member's thread waits for, and that the program's thread does at most once."""
 
     def __init__(self, work: Callable[[], T] | None) -> None:

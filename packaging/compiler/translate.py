@@ -36,8 +36,9 @@ PUBLIC: Final = (
 )
 """The packages whose `__all__` has the classes that programs may subclass."""
 
-_BASES: Final = re.compile(r"^ *class (\w+)\(([^)]*)\)", re.MULTILINE)
-_CLASS: Final = re.compile(r"\n\n\n((?:[@#].*\n)*class (\w+)(?:\(([^)]*)\))?)")
+_TYPE_PARAMETERS: Final = r"(?:\[(?s:.*?)\](?=\(|:\s))?"
+_BASES: Final = re.compile(rf"^ *class (\w+)(?>{_TYPE_PARAMETERS})\(([^)]*)\)", re.MULTILINE)
+_CLASS: Final = re.compile(rf"\n\n\n((?:[@#].*\n)*class (\w+){_TYPE_PARAMETERS}(?:\(([^)]*)\))?)")
 _READ_MARK: Final = re.compile(r"@only_reads(?=\n *def (\w+))")
 _IMPORTS: Final = (
     "from __future__ import annotations; from typing import TYPE_CHECKING, runtime_checkable"

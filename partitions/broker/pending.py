@@ -10,7 +10,7 @@ from typing import Generic, TypeVar
 T = TypeVar("T")
 
 
-class Pending(Generic[T]):
+class Pending[T]:
     """A result that arrives later. It is resolved at most once, and its single callback may be
     registered with `then` before or after that."""
 

@@ -98,7 +98,7 @@ class _Pool:
         self._start()
 
 
-class _Request(Generic[Result]):
+class _Request[Result]:
     """Tracks one request to an object store from its queue to its callback, and enforces its
     timeout."""
 

@@ -13,7 +13,7 @@ from raftlog.testing.reactor import VirtualReactor
 T = TypeVar("T")
 
 
-class Promise(Generic[T]):
+class Promise[T]:
     """A value that becomes available later on virtual time. Coroutines can await it."""
 
     __slots__ = ("_value", "_waiters", "done")
@@ -51,7 +51,7 @@ class Promise(Generic[T]):
         return self.value
 
 
-def spawn(
+def spawn[T](
     reactor: VirtualReactor, work: Coroutine[Any, Any, T], *, at_once: bool = False
 ) -> Promise[T]:
     """Start a task; its result resolves the returned promise."""
@@ -79,7 +79,7 @@ def sleep(reactor: VirtualReactor, delay_us: int) -> Promise[None]:
     return over
 
 
-async def within(reactor: VirtualReactor, wanted: Promise[T], timeout_us: int) -> T | None:
+async def within[T](reactor: VirtualReactor, wanted: Promise[T], timeout_us: int) -> T | None:
     """Wait for a promise and return its value, or return None after `timeout_us`."""
     race: Promise[T | None] = Promise()
     wanted.then(lambda: race.resolve(wanted.value))

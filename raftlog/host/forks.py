@@ -39,7 +39,7 @@ _kept: WeakSet[Descriptor] = WeakSet()
 _fork = _Fork()
 
 
-def keep_from_children(descriptor: D) -> D:
+def keep_from_children[D: Descriptor](descriptor: D) -> D:
     """Register `descriptor` so that children forked from now on do not keep it open, and return
     it."""
     _kept.add(descriptor)

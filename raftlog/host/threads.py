@@ -9,7 +9,7 @@ import trio
 T = TypeVar("T")
 
 
-async def in_thread(call: Callable[[], T], limiter: trio.CapacityLimiter | None = None) -> T:
+async def in_thread[T](call: Callable[[], T], limiter: trio.CapacityLimiter | None = None) -> T:
     """Run `call` in a thread and return its result. Raises OSError if no thread can be started.
 
     If the task is cancelled, the thread is abandoned and keeps running.

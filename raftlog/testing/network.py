@@ -57,7 +57,7 @@ class NetworkStatistics(NamedTuple):
 
 
 @dataclass(slots=True)
-class _Endpoint(Generic[Item]):
+class _Endpoint[Item]:
     process: VirtualProcess
     receive: Callable[[Address, Item], None]
 
@@ -102,7 +102,7 @@ class SendQueue:
         return max(0, self._empty_us - now_us) * self._bytes_per_s // 1_000_000
 
 
-class VirtualNetwork(Generic[Item]):
+class VirtualNetwork[Item]:
     """All links between all addresses. Faults are set per link, by partition or for all links."""
 
     def __init__(

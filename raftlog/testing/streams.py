@@ -37,7 +37,7 @@ class StreamReset(ConnectionError):
     """The connection was reset: the peer ended, gave up, or was unreachable for too long."""
 
 
-class Stream(Generic[Item]):
+class Stream[Item]:
     """One end of a connection. Set `on_item` and `on_closed` in the callback that receives it."""
 
     def __init__(self, network: StreamNetwork[Item], process: VirtualProcess, address: Address):
@@ -191,7 +191,7 @@ def _size(item: object) -> int:
     return len(item) if isinstance(item, bytes) else 0
 
 
-class StreamNetwork(Generic[Item]):
+class StreamNetwork[Item]:
     """Listeners and connections over the links of a VirtualNetwork."""
 
     def __init__(

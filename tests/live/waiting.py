@@ -9,7 +9,7 @@ Value = TypeVar("Value")
 POLL_S = 0.02
 
 
-def wait_for(
+def wait_for[Value](
     look: Callable[[], Value | None], timeout_s: float, what: str, poll_s: float = POLL_S
 ) -> Value:
     """The first true value of `look`; AssertionError after `timeout_s`."""

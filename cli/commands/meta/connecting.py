@@ -27,13 +27,13 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-def ask(members: StoreTarget, question: Callable[[Store], Awaitable[T]]) -> T:
+def ask[T](members: StoreTarget, question: Callable[[Store], Awaitable[T]]) -> T:
     """Run a short request against the store, with a note on stderr if it takes long."""
     with waiting(f"waiting for the store at {members}"):
         return use(members, question)
 
 
-def use(members: StoreTarget, work: Callable[[Store], Awaitable[T]]) -> T:
+def use[T](members: StoreTarget, work: Callable[[Store], Awaitable[T]]) -> T:
     """Connect to the store, and return the result of `work`, which has no time limit.
 
     Raises Unreachable at once if no member can be reached at the start.
@@ -48,7 +48,7 @@ def use(members: StoreTarget, work: Callable[[Store], Awaitable[T]]) -> T:
         raise failure(error) from error
 
 
-async def connected(members: StoreTarget, work: Callable[[Store], Awaitable[T]]) -> T:
+async def connected[T](members: StoreTarget, work: Callable[[Store], Awaitable[T]]) -> T:
     """Connect to the key-value store, and return the result of `work(store)`.
 
     This is the async variant of `use`, for callers that already run in trio. It does not convert a
@@ -62,7 +62,7 @@ async def connected(members: StoreTarget, work: Callable[[Store], Awaitable[T]])
         raise Invalid(str(error)) from error
 
 
-async def _connected(members: StoreTarget, work: Callable[[Store], Awaitable[T]]) -> T:
+async def _connected[T](members: StoreTarget, work: Callable[[Store], Awaitable[T]]) -> T:
     configure("text", "stderr")
     import trio
 

@@ -11,7 +11,7 @@ Keys = Mapping[str, Callable[[T], object]]
 
 
 @dataclass(frozen=True)
-class Paged(Generic[T]):
+class Paged[T]:
     """One page of a list that has `total` rows. Pages are numbered from 1."""
 
     rows: list[T]
@@ -23,7 +23,7 @@ class Paged(Generic[T]):
     """The query parameter with the page number."""
 
 
-def paged(rows: Sequence[T], page: int, size: int = ROWS, parameter: str = "page") -> Paged[T]:
+def paged[T](rows: Sequence[T], page: int, size: int = ROWS, parameter: str = "page") -> Paged[T]:
     """Return the requested page, or the last page if the list has shrunk meanwhile."""
     pages = max(1, -(-len(rows) // size))
     page = min(page, pages)
@@ -32,7 +32,7 @@ def paged(rows: Sequence[T], page: int, size: int = ROWS, parameter: str = "page
     )
 
 
-def ordered(rows: Sequence[T], order: str, keys: Keys[T] | None = None) -> Sequence[T]:
+def ordered[T](rows: Sequence[T], order: str, keys: Keys[T] | None = None) -> Sequence[T]:
     """Sort rows by the field that `order` names. A leading minus means descending order.
 
     Rows in which the field is missing, or neither a string nor a number, come last.

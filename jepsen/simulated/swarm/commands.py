@@ -32,7 +32,7 @@ _FAILURES: Final = (
 )
 
 
-async def attempt(
+async def attempt[T](
     command: SimCommand, work: Callable[[SimCommand], Awaitable[T]], killed_at: int | None = None
 ) -> T | None:
     """Run a command, and kill it at its request number `killed_at`, if given. Return its result, or

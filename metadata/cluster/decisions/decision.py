@@ -11,7 +11,7 @@ from metadata.cluster.records import Record
 T = TypeVar("T")
 
 
-class Decision(NamedTuple, Generic[T]):
+class Decision[T](NamedTuple):
     """The controller's handling of one request: the records to write as one entry of the metadata
     log, and the result to return once that entry is committed.
 

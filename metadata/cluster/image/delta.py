@@ -11,7 +11,7 @@ from raftlog.types import LogPosition
 T = TypeVar("T")
 
 
-class ValueChange(NamedTuple, Generic[T]):
+class ValueChange[T](NamedTuple):
     """A value before and after; None where it did not exist. The two are never equal."""
 
     before: T | None
@@ -117,7 +117,7 @@ def _differ(old: Mapping[Any, Any], new: Mapping[Any, Any]) -> bool:
     return old is not new and old != new
 
 
-def _keys(old: Mapping[T, Any], new: Mapping[T, Any]) -> Iterable[T]:
+def _keys[T](old: Mapping[T, Any], new: Mapping[T, Any]) -> Iterable[T]:
     return {**old, **new}
 
 

@@ -16,7 +16,7 @@ RECENT_US = 600_000_000
 """A re-replication counts as recent for this long."""
 
 
-class Durations(Generic[K]):
+class Durations[K: Hashable]:
     """Tracks for how long a condition has held for each key without interruption."""
 
     def __init__(self) -> None:

@@ -89,7 +89,7 @@ class _AsyncBlock(_SingleUse):
         return await self._inner.__aexit__(*raised)
 
 
-def holding_block(
+def holding_block[T](
     name: str, make: Callable[[Statement], AbstractContextManager[T]]
 ) -> AbstractContextManager[T]:
     """Wrap the context manager that `make` returns, for the method `name`. It gets the `Statement`
@@ -97,14 +97,16 @@ def holding_block(
     return cast(AbstractContextManager[T], _Block(make, name))
 
 
-def async_holding_block(
+def async_holding_block[T](
     name: str, make: Callable[[Statement], AbstractAsyncContextManager[T]]
 ) -> AbstractAsyncContextManager[T]:
     """Like `holding_block`, for `async with`."""
     return cast(AbstractAsyncContextManager[T], _AsyncBlock(make, name))
 
 
-def block(make: Callable[P, AbstractContextManager[T]]) -> Callable[P, AbstractContextManager[T]]:
+def block[**P, T](
+    make: Callable[P, AbstractContextManager[T]],
+) -> Callable[P, AbstractContextManager[T]]:
     """Decorate a function that returns a context manager, so that entering its result twice raises
     a clear error."""
 
@@ -115,7 +117,7 @@ def block(make: Callable[P, AbstractContextManager[T]]) -> Callable[P, AbstractC
     return made
 
 
-def async_block(
+def async_block[**P, T](
     make: Callable[P, AbstractAsyncContextManager[T]],
 ) -> Callable[P, AbstractAsyncContextManager[T]]:
     """Decorate a function that returns an asynchronous context manager, so that entering its result

@@ -15,7 +15,7 @@ from typing import Any, Generic, TypeVar
 T = TypeVar("T")
 
 
-class SignalSafeFuture(Generic[T]):
+class SignalSafeFuture[T]:
     """The part of `concurrent.futures.Future` that the store needs. The first outcome counts."""
 
     def __init__(self) -> None:

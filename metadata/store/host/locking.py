@@ -15,7 +15,9 @@ T = TypeVar("T")
 Arguments = TypeVarTuple("Arguments")
 
 
-def call_locked(lock: RLock, work: Callable[[*Arguments], T], *arguments: *Arguments) -> T:
+def call_locked[*Arguments, T](
+    lock: RLock, work: Callable[[*Arguments], T], *arguments: *Arguments
+) -> T:
     """Call `work` with `lock` held. After an exception, this thread no longer holds it."""
     try:
         with lock:

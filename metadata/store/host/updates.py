@@ -51,7 +51,7 @@ class Waiters:
                 wake()
 
 
-class Updates(ABC, Generic[T]):
+class Updates[T](ABC):
     """An iterator for `async for` on trio and asyncio, and for `for` in threads.
 
     It raises TimeoutError after its `timeout` without an item, and can then be used again. It

@@ -260,7 +260,9 @@ class _Follower:
 
 
 @asynccontextmanager
-async def view_of(store: ViewStore, wanted: Range, new_view: Callable[[], V]) -> AsyncIterator[V]:
+async def view_of[V: "View"](
+    store: ViewStore, wanted: Range, new_view: Callable[[], V]
+) -> AsyncIterator[V]:
     """Create a view in the store's thread, and keep it current during the block."""
     view = new_view()
     follower = _Follower(store, wanted, view)

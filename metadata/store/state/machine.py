@@ -550,7 +550,9 @@ def _parts(
     yield from _slices(_ROWS, rows, lambda row: len(row[KEY]) + len(row[VALUE]))
 
 
-def _slices(table: int, items: Iterable[Item], weigh: Callable[[Item], int]) -> Iterator[bytes]:
+def _slices[Item](
+    table: int, items: Iterable[Item], weigh: Callable[[Item], int]
+) -> Iterator[bytes]:
     slice_, weight = list[Item](), 0
     for item in items:
         slice_.append(item)
@@ -562,7 +564,7 @@ def _slices(table: int, items: Iterable[Item], weigh: Callable[[Item], int]) -> 
         yield from _fitting_parts(table, slice_)
 
 
-def _fitting_parts(table: int, items: list[Item]) -> list[bytes]:
+def _fitting_parts[Item](table: int, items: list[Item]) -> list[bytes]:
     """Encode items of one table of the state as a part of a snapshot. If the result exceeds
     PART_BYTES_MAX, split the items over several parts; a single item is never split."""
     part, half = _part([table, items]), len(items) // 2

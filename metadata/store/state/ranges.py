@@ -20,7 +20,7 @@ Steps = Generator[None, None, T]
 """Work that yields between its steps, and returns its result."""
 
 
-def finished(steps: Steps[T]) -> T:
+def finished[T](steps: Steps[T]) -> T:
     """Run all steps without a pause, and return their result."""
     while True:
         try:

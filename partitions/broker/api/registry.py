@@ -93,7 +93,7 @@ Handler = Callable[[RequestContext, Any], Answer[Any]]
 """A handler bound to its services. The types of its request and response depend on the API."""
 
 
-class ServedApi(NamedTuple, Generic[S]):
+class ServedApi[S](NamedTuple):
     """An API with its versions (`first` to `last`) and its handler, whose services are `S`."""
 
     key: ApiKey
@@ -129,7 +129,7 @@ def _refuse(
     return make(error_code=error.code.value)
 
 
-def _api(
+def _api[S, Q: wire.Request[wire.Response]](
     key: ApiKey,
     first: int,
     last: int,
@@ -362,7 +362,7 @@ written.
 """
 
 
-def bind(apis: list[ServedApi[S]], services: S) -> dict[int, Handler]:
+def bind[S](apis: list[ServedApi[S]], services: S) -> dict[int, Handler]:
     """Return the handlers by API key, bound to `services` as methods, which are fast to call."""
     return {int(api.key): MethodType(api.handle, services) for api in apis}
 

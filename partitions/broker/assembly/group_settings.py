@@ -26,13 +26,13 @@ Value = Callable[[str], Any]
 """Returns the effective value of a group's setting, given its name."""
 
 
-class _Kept(NamedTuple, Generic[Made]):
+class _Kept[Made](NamedTuple):
     own: Mapping[str, str]
     layers: BrokerLayers
     made: Made
 
 
-class OwnSettings(Generic[Made]):
+class OwnSettings[Made]:
     """Caches what `make` builds from the effective settings of each group that overrides some.
 
     That object is built again when the group's or the broker's settings have changed. Comparing by

@@ -13,7 +13,7 @@ ReadValue = Callable[[S], Value]
 ReadRows = Callable[[S], Iterable[Row]]
 
 
-class MetricSection(Section, Generic[S]):
+class MetricSection[S](Section):
     """A section whose metrics are read from an `S`, such as a component or its statistics.
 
     `counter` and `gauge` add a metric with a single value. The methods in the plural add one with

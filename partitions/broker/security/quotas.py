@@ -92,7 +92,7 @@ class Allowance:
         return self._paid_us <= now_us - self._saved_us
 
 
-def _in_debt(allowances: dict[K, Allowance], now_us: int) -> dict[K, Allowance]:
+def _in_debt[K](allowances: dict[K, Allowance], now_us: int) -> dict[K, Allowance]:
     """Shrink a table of token buckets to save memory: return only those that are not full, since a
     full one can be created again without any effect.
 

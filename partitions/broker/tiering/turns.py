@@ -17,7 +17,7 @@ RECENT_SEGMENTS: Final = 16
 P = TypeVar("P", int, str)
 
 
-class Turns(Generic[P]):
+class Turns[P: (int, str)]:
     """Leads one kind of listing through a partition's folder, by offsets or by keys."""
 
     def __init__(self, position_of: Callable[[int], P], random: Random) -> None:

@@ -28,7 +28,7 @@ _ALLOW: Final = 3
 _PREFIXED: Final = 4
 
 
-class ClusterEntry(NamedTuple, Generic[T_co]):
+class ClusterEntry[T_co](NamedTuple):
     """One setting, ACL, quota or SCRAM credential of a cluster, in a form that can be compared."""
 
     name: str
@@ -120,7 +120,9 @@ Made = Mapping[str, Collection[str]]
 in the target cluster. The mirror records them in its journal topic before it writes them."""
 
 
-def foreign(present: Mapping[str, ClusterEntry[T_co]], made: Made) -> dict[str, ClusterEntry[T_co]]:
+def foreign[T_co](
+    present: Mapping[str, ClusterEntry[T_co]], made: Made
+) -> dict[str, ClusterEntry[T_co]]:
     """Return, by name, the target cluster's settings, ACLs, quotas or users whose value no mirror
     has written, and which must therefore not be overwritten.
 

@@ -473,7 +473,7 @@ DOUBT: Final = CopyFault(
 """The fault of a cycle whose description is doubted."""
 
 
-def pages(items: Iterable[T], size: int = 200) -> list[list[T]]:
+def pages[T](items: Iterable[T], size: int = 200) -> list[list[T]]:
     """Split the items into lists of at most `size`, for example to limit the size of requests."""
     listed = list(items)
     return [listed[at : at + size] for at in range(0, len(listed), size)]

@@ -40,7 +40,7 @@ class Phase:
         return f"{self.name}: {self.done:,} of {self.total:,}"
 
 
-async def for_each(
+async def for_each[K, T](
     client: Client,
     items: Collection[K],
     work: Callable[[K], Awaitable[T]],

@@ -25,7 +25,7 @@ _TOO_LARGE: Final = (
 """A broker refuses a request for its size by giving all of its entries one of these codes."""
 
 
-async def send(
+async def send[K, T](
     client: Client,
     entries: Iterable[K],
     ask: Ask[K, T],
@@ -60,7 +60,7 @@ async def send(
     return found | {key: replace(error, unknown=True) for key, error in failed.items()}
 
 
-async def send_once(
+async def send_once[K, T](
     entries: Sequence[K], ask: Ask[K, T], *, size: int = ENTRIES_MAX
 ) -> dict[K, T | ClientError]:
     """Do what `send` does, without retries, as inside `Client.per_leader`.

@@ -638,7 +638,7 @@ def _without_response(error: ClientError) -> list[Address]:
     return [e.address for e in tried if e.address and e.failure is FailureStage.NO_RESPONSE]
 
 
-async def _caught(work: Awaitable[T]) -> T | ClientError:
+async def _caught[T](work: Awaitable[T]) -> T | ClientError:
     try:
         return await work
     except ClientError as error:

@@ -157,7 +157,7 @@ def missing_permission(api: wire.ApiKey, code: int) -> str | None:
     return None
 
 
-def results(found: Mapping[K, T | ClientError]) -> dict[K, T]:
+def results[K, T](found: Mapping[K, T | ClientError]) -> dict[K, T]:
     """Return the results by key if no item has failed, and otherwise raise the first error."""
     good = {}
     for key, result in found.items():
@@ -167,7 +167,7 @@ def results(found: Mapping[K, T | ClientError]) -> dict[K, T]:
     return good
 
 
-async def unless_lacking(work: Awaitable[T]) -> T | None:
+async def unless_lacking[T](work: Awaitable[T]) -> T | None:
     """Await a request and return its result, or None if the broker does not support its API."""
     try:
         return await work

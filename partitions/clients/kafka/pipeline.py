@@ -40,7 +40,7 @@ class NotSent(ConnectionAbortedError):
 
 
 @dataclass(eq=False, slots=True)
-class PipelinedCall(Generic[R]):
+class PipelinedCall[R: wire.Response]:
     """One request on a connection, and its outcome."""
 
     request: wire.Request[R]

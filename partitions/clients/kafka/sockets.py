@@ -26,7 +26,7 @@ _POLL_MAX_S: Final = 86_400
 _PREFIX_BYTES: Final = 4
 
 
-def run(work: Coroutine[Any, Any, T]) -> T:
+def run[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine without an event loop, and return its result. It may only await `Sockets`."""
     try:
         work.send(None)

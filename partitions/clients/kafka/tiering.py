@@ -48,7 +48,13 @@ async def take_over(
     return await _from_object_store(client, request)
 
 
-async def _from_object_store(client: Client, request: wire.Request[_R]) -> _R:
+async def _from_object_store[
+    R: (
+        "wire.list_stored_folders.ListStoredFoldersResponse",
+        "wire.describe_stored_topic.DescribeStoredTopicResponse",
+        "wire.take_over_object_store.TakeOverObjectStoreResponse",
+    )
+](client: Client, request: wire.Request[_R]) -> _R:
     """Send a request for which the broker has to access the object store. If that access fails, the
     error is raised without a retry, because the broker has already retried."""
     response = await client.request(

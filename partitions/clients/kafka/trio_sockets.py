@@ -18,7 +18,7 @@ _THREADS: Final = trio.CapacityLimiter(256)
 because connecting to a machine that is off occupies a thread for a long time."""
 
 
-async def gather(works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
+async def gather[T](works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
     """Run coroutines concurrently on trio, and return their results in order.
 
     The first exception cancels the others, and is raised without an exception group.

@@ -68,7 +68,7 @@ _FENCED: Final = frozenset(
 _TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 
 
-class RegistryChange(NamedTuple, Generic[T]):
+class RegistryChange[T](NamedTuple):
     """One change of the schema registry: the records to write to `_schemas` in one transaction, and
     the result to return once they are committed.
 

@@ -13,7 +13,7 @@ CHECK_S = 0.1
 Value = TypeVar("Value")
 
 
-def run_in_background(call: Callable[[], Value], check: Callable[[], object]) -> Value:
+def run_in_background[Value](call: Callable[[], Value], check: Callable[[], object]) -> Value:
     """Run `call` on a separate thread, so that Ctrl-C does not wait for its end; returns its
     result.
 
@@ -28,7 +28,7 @@ def run_in_background(call: Callable[[], Value], check: Callable[[], object]) ->
     return future.result()
 
 
-def started(call: Callable[[], Value]) -> Future[Value]:
+def started[Value](call: Callable[[], Value]) -> Future[Value]:
     """Start `call` on a daemon thread, which does not delay the exit, and return its future."""
     from concurrent.futures import Future
 

@@ -121,7 +121,7 @@ def encode_request(
     return buffers
 
 
-def decode_response(kind: type[_R], version: int, frame: Buffer) -> tuple[int, _R]:
+def decode_response[R: Response](kind: type[_R], version: int, frame: Buffer) -> tuple[int, _R]:
     """Decode a response frame, given without its size prefix, into its correlation id and body."""
     if len(frame) < 4:
         raise MalformedFrame(f"a response of {len(frame)} bytes has no correlation id")
@@ -143,7 +143,7 @@ def encode_data(message: Message, version: int) -> bytes:
     return data
 
 
-def decode_data(kind: type[_M], version: int, buffer: Buffer) -> _M:
+def decode_data[M: Message](kind: type[_M], version: int, buffer: Buffer) -> _M:
     """Decode an embedded or stored struct from the start of `buffer`, or raise MalformedFrame."""
     message: _M = _decoded(data_decoder(kind, version), buffer, kind.SCHEMA.name, version)[1]
     return message

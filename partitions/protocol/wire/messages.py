@@ -49,7 +49,7 @@ class Response(Message):
 _R_co = TypeVar("_R_co", bound=Response, covariant=True)
 
 
-class Request(Message, Generic[_R_co]):
+class Request[R_co: Response](Message):
     """The outermost struct of every request derives from this class, typed by its response."""
 
     __slots__ = ()

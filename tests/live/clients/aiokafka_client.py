@@ -30,7 +30,7 @@ _CODECS = {
 }
 
 
-def run(work: Coroutine[Any, Any, Result]) -> Result:
+def run[Result](work: Coroutine[Any, Any, Result]) -> Result:
     """Run to the end in an event loop of its own; the library's errors as ours."""
     try:
         return asyncio.run(asyncio.wait_for(work, PATIENCE_S))

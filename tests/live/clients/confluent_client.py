@@ -211,7 +211,7 @@ def _headers(message: confluent_kafka.Message) -> tuple[tuple[str, bytes], ...]:
     return tuple(headers)
 
 
-def _result(future: Future[Result]) -> Result:
+def _result[Result](future: Future[Result]) -> Result:
     try:
         return future.result(PATIENCE_S)
     except KafkaException as error:

@@ -272,7 +272,7 @@ def _failure(url: str, response: HTTPError) -> SignOnFailed:
     return RequestRefused(text)
 
 
-def _parsed(body: bytes, kind: type[T], url: str) -> T:
+def _parsed[T](body: bytes, kind: type[T], url: str) -> T:
     try:
         # Not strict, because some providers send numbers as text.
         return msgspec.json.decode(body, type=kind, strict=False)

@@ -22,13 +22,13 @@ OFFSET_MAX: Final = 2**63 - 1
 PARTITION_MAX: Final = 2**31 - 1
 
 
-def searched(visit: Visit, rows: Iterable[T], text_of: Callable[[T], str]) -> list[T]:
+def searched[T](visit: Visit, rows: Iterable[T], text_of: Callable[[T], str]) -> list[T]:
     """Return the rows whose text contains every word of the search field `q`, ignoring case."""
     words = visit.text("q").casefold().split()
     return [row for row in rows if all(word in text_of(row).casefold() for word in words)]
 
 
-def with_rows(page: Paged[Any], rows: list[T]) -> Paged[T]:
+def with_rows[T](page: Paged[Any], rows: list[T]) -> Paged[T]:
     """Return the same page of a list with its rows replaced, usually by more detailed ones."""
     return Paged(rows, page.total, page.page, page.pages, page.size, page.parameter)
 
@@ -77,7 +77,7 @@ def require_shown(visit: Visit, current: str, change: str) -> None:
         raise ViewRefused(f"Nothing was changed: {change}. Reload the page.", 409)
 
 
-def carried(visit: Visit, name: str, kind: type[T]) -> T:
+def carried[T](visit: Visit, name: str, kind: type[T]) -> T:
     """Decode a hidden field in which a page has left JSON for its action."""
     try:
         return msgspec.json.decode(visit.text(name), type=kind)

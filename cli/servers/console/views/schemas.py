@@ -40,7 +40,7 @@ _SIGNS: Final = {"+": "added", "-": "removed", " ": "same", "@": "gap"}
 routes = ConsoleRoutes()
 
 
-async def _ask(visit: Visit, work: Callable[[RegistryClient], T]) -> T:
+async def _ask[T](visit: Visit, work: Callable[[RegistryClient], T]) -> T:
     """Call the user's registry client in a thread, because that client blocks."""
     return await trio.to_thread.run_sync(work, await client_of(visit), abandon_on_cancel=True)
 

@@ -147,7 +147,7 @@ def _tls(visit: Visit, stack: ExitStack) -> Tls:
     )
 
 
-async def _with_store(visit: Visit, login: Login, work: Callable[[Store], Awaitable[T]]) -> T:
+async def _with_store[T](visit: Visit, login: Login, work: Callable[[Store], Awaitable[T]]) -> T:
     """Connect to the store with `login` and run `work`. Raises NoAccess or ViewRefused."""
     from metadata.store.host.client import connect
 

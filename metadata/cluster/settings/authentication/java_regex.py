@@ -131,7 +131,7 @@ class JavaPattern:
         return "".join(parts) + text[end:]
 
 
-def _limited(search: Callable[..., T], text: str, start: int) -> T:
+def _limited[T](search: Callable[..., T], text: str, start: int) -> T:
     """Run a search with a time limit that only a slow pattern reaches.
 
     The library counts the CPU time of the whole process. So the search keeps the GIL, or other

@@ -70,7 +70,7 @@ def replace(
     return _forward(services, context, request, items, body)
 
 
-def _items(
+def _items[A: (_Replaced, _Incremental)](
     services: AdminServices,
     context: RequestContext,
     request: _Request,
@@ -83,7 +83,7 @@ def _items(
     Changes of log levels are carried out at once.
     """
     times = Counter((r.resource_type, r.resource_name) for r in request.resources)
-    items = RequestItems[_A]()
+    items = RequestItems[A]()
     for resource in request.resources:
         answer = _result(result, resource, ErrorCode.NONE, None)
         kind, name = resource.resource_type, resource.resource_name
@@ -164,7 +164,7 @@ def _operation(config: Config) -> ConfigOperation:
     return operation
 
 
-def _forward(
+def _forward[A: (_Replaced, _Incremental)](
     services: AdminServices,
     context: RequestContext,
     request: _Request,
@@ -224,7 +224,9 @@ def _remote_check(
     return None
 
 
-def _result(result: type[_A], resource: _Resource, code: ErrorCode, message: str | None) -> _A:
+def _result[A: (_Replaced, _Incremental)](
+    result: type[_A], resource: _Resource, code: ErrorCode, message: str | None
+) -> _A:
     return result(
         error_code=code.value,
         error_message=message,

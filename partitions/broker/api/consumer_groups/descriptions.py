@@ -37,7 +37,7 @@ E = TypeVar("E", bound=_Group | wire.describe_groups.DescribedGroup)
 G = TypeVar("G", bound=Assigned[Any, Any])
 
 
-def describe_each(
+def describe_each[E: _Group | wire.describe_groups.DescribedGroup](
     services: GroupServices,
     context: RequestContext,
     group_ids: Iterable[str],

@@ -317,7 +317,9 @@ class _GroupFetch(NamedTuple):
             yield _Topic(name, topic_id, partitions, error)
 
 
-def _part(make: type[P], index: int, error: ErrorCode, offset: CommittedOffset = _NOTHING) -> P:
+def _part[P: (fetching.OffsetFetchResponsePartition, fetching.OffsetFetchResponsePartitions)](
+    make: type[P], index: int, error: ErrorCode, offset: CommittedOffset = _NOTHING
+) -> P:
     offset = _NOTHING if error else offset
     return make(
         partition_index=index,

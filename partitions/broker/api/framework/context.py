@@ -44,7 +44,7 @@ class RequestContext(NamedTuple):
     """The monotonic time at which the connection was accepted."""
 
 
-def guarded(context: RequestContext, callback: Callable[P, None]) -> Callable[P, None]:
+def guarded[**P](context: RequestContext, callback: Callable[P, None]) -> Callable[P, None]:
     """Wrap a request's callback, before giving it to the Raft layer, a coordinator or a timer.
 
     An exception in it then closes the request's connection, and does not reach its caller.

@@ -42,7 +42,7 @@ Show = Callable[[A, Mapping[str, Any]], None]
 """Copies the controller's values for a successful item, such as a topic's id, into its result."""
 
 
-class RequestItems(Generic[A]):
+class RequestItems[A: Result]:
     """The items of an admin request, such as topics or ACLs, and which go to the controller.
 
     `answers` has every item's result, in the order of the request. `open`, `asked` and `subjects`

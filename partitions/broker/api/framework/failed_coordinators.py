@@ -21,7 +21,7 @@ class _CountsFailures(Protocol):
     failure_count: int
 
 
-def naming_senders(
+def naming_senders[Q, T](
     handler: Callable[[RequestContext, Q], T], kinds: Sequence[_CountsFailures]
 ) -> Callable[[RequestContext, Q], T]:
     """Wrap a handler, so that it logs its request's sender if a coordinator fails in the call."""

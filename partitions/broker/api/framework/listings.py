@@ -43,7 +43,7 @@ class PartialListing(KafkaError):
     """Raised after a listing's last row. The response has both the rows and the error."""
 
 
-def working(coordinators: Coordinators[C]) -> Iterator[C]:
+def working[C: PartitionCoordinator](coordinators: Coordinators[C]) -> Iterator[C]:
     """Yield the active coordinators like `while_active`, and then raise PartialListing if another
     has failed. That may last long, and must not keep a backup from finding the other groups."""
     by_state = coordinators.by_state()
@@ -53,7 +53,7 @@ def working(coordinators: Coordinators[C]) -> Iterator[C]:
     yield from while_active(coordinators.all())
 
 
-def while_active(coordinators: Iterable[C]) -> Iterator[C]:
+def while_active[C: PartitionCoordinator](coordinators: Iterable[C]) -> Iterator[C]:
     """Yield each coordinator, and raise KafkaError if it has closed by the time the caller has read
     it. A closed coordinator has dropped its members, so its groups would look empty."""
     for coordinator in coordinators:
@@ -64,7 +64,7 @@ def while_active(coordinators: Iterable[C]) -> Iterator[C]:
             raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, text)
 
 
-def answer_listing(
+def answer_listing[R: wire.Response, M: wire.Message](
     services: BaseServices,
     queue: ResponseQueue,
     context: RequestContext,
@@ -87,7 +87,7 @@ def answer_listing(
     return cast("Answer[R]", queue.add(services.reactor, question, steps))
 
 
-def _steps(version: int, empty: wire.Response, rows: Rows[M]) -> Steps:
+def _steps[M: wire.Message](version: int, empty: wire.Response, rows: Rows[M]) -> Steps:
     count, parts = 0, []
 
     def all_rows() -> Rows[M]:

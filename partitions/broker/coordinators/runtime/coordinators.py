@@ -87,7 +87,7 @@ def partition_for(name: str, count: int) -> int:
     return (value & 0x7FFF_FFFF) % count
 
 
-class Coordinators(Generic[C]):
+class Coordinators[C: PartitionCoordinator]:
     """A coordinator for each partition of the internal `topic` that this broker leads."""
 
     invalid_id = ErrorCode.INVALID_REQUEST

@@ -24,7 +24,7 @@ def key_type(data: bytes) -> int:
     return data[0] << 8 | data[1]
 
 
-def read_key(layout: type[M], data: bytes) -> M:
+def read_key[M: Message](layout: type[M], data: bytes) -> M:
     """Decode a record's key with the schema `layout`. Raise BadRecord if it is malformed."""
     try:
         key: M = data_decoder(layout, 0)(data)[1]
@@ -33,7 +33,7 @@ def read_key(layout: type[M], data: bytes) -> M:
     return key
 
 
-def read_value(layout: type[M], data: bytes) -> M:
+def read_value[M: Message](layout: type[M], data: bytes) -> M:
     """Decode a record's value in the version with which it begins. Raise BadRecord if it is
     malformed or from a newer release."""
     try:

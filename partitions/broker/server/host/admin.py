@@ -128,7 +128,7 @@ class AdminPort:
         return b"".join([head, *body])
 
 
-async def in_time_slices(steps: Iterable[T]) -> list[T]:
+async def in_time_slices[T](steps: Iterable[T]) -> list[T]:
     """Run the short `steps` in turns with the broker's other tasks, and return their results.
 
     A scrape has hundreds of steps, and on a busy broker each turn of the other tasks is long. So a

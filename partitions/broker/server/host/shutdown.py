@@ -62,7 +62,7 @@ async def end_at_next(signals: AsyncIterator[int]) -> NoReturn:
     os._exit(128 + number)
 
 
-async def unless_stopped(start: Callable[[], Awaitable[T]]) -> T | None:
+async def unless_stopped[T](start: Callable[[], Awaitable[T]]) -> T | None:
     """Run a start-up step that may wait forever. Return its result, or None after SIGTERM or
     SIGINT."""
     result: T | None = None

@@ -186,7 +186,7 @@ class Waits:
 A = TypeVar("A", bound=AwaitedRange)
 
 
-class Eviction(Generic[A]):
+class Eviction[A: AwaitedRange]:
     """The base class of the caches for reads from the disk and from the object store. It evicts
     data to stay within a limit of bytes, first what consumers have read to its end."""
 

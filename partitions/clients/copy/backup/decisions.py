@@ -75,7 +75,7 @@ class Decisions(Struct, frozen=True, kw_only=True):
         )
 
 
-def _highest(one: dict[str, T], other: dict[str, T]) -> dict[str, T]:
+def _highest[T: (int, tuple[int, int])](one: dict[str, T], other: dict[str, T]) -> dict[str, T]:
     return one | {name: max(value, one.get(name, value)) for name, value in other.items()}
 
 

@@ -362,7 +362,7 @@ def encode(content: Struct) -> bytes:
     return zlib.compress(text, wbits=_GZIP)
 
 
-def decode(key: str, data: bytes, kind: type[T]) -> T:
+def decode[T](key: str, data: bytes, kind: type[T]) -> T:
     """Parse the gzipped JSON of the object `key`. Raises BackupDamaged, or CopyRefused if its
     format is too new."""
     try:

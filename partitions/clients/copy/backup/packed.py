@@ -27,7 +27,7 @@ class Scratch(Protocol):
         CopyError."""
 
 
-class PackedList(Generic[T]):
+class PackedList[T]:
     """An append-only list that keeps its items in compressed blocks. Reading them in order is
     cheap."""
 
@@ -77,7 +77,7 @@ def _unpacked(block: bytes, kind: Any) -> list[Any]:
     return msgpack.decode(zlib.decompress(block), type=list[kind])
 
 
-def batched(items: Iterable[T], size: int) -> Iterator[list[T]]:
+def batched[T](items: Iterable[T], size: int) -> Iterator[list[T]]:
     """Yield the items in lists of at most this size, without holding them all."""
     waiting = iter(items)
     while some := list(islice(waiting, size)):

@@ -78,7 +78,7 @@ async def create(
     return refused
 
 
-async def once_listed(
+async def once_listed[T](
     client: Client, created: set[str], read: Callable[[], Awaitable[dict[str, T]]]
 ) -> dict[str, T]:
     """Return the topics from `read`, and repeat it for up to LISTING_S while it lacks a `created`

@@ -239,7 +239,7 @@ async def _with_hidden(
     return found
 
 
-async def _optional(work: Awaitable[T], denial: str, omitted: list[str]) -> T | None:
+async def _optional[T](work: Awaitable[T], denial: str, omitted: list[str]) -> T | None:
     """Await a request, and return None if the cluster lacks the feature or denies access. The text
     `denial` is then added to `omitted`."""
     try:

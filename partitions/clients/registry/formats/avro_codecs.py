@@ -20,7 +20,7 @@ _PLAIN_WRITERS: Final = {
 }
 
 
-def _for_named(root: Type, create: Callable[[Type], T]) -> dict[Type, T]:
+def _for_named[T](root: Type, create: Callable[[Type], T]) -> dict[Type, T]:
     """Create something for each named type within `root`. References can chain more of them than a
     recursion could follow."""
     found: dict[Type, T] = {}

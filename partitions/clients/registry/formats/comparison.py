@@ -34,7 +34,9 @@ T = TypeVar("T", bound=Hashable)
 Steps = Generator[tuple[T, T], Sequence[Break], list[Break]]
 
 
-def compare(rule: Callable[[T, T], Steps[T]], reader: T, writer: T, budget: Budget) -> list[Break]:
+def compare[T: Hashable](
+    rule: Callable[[T, T], Steps[T]], reader: T, writer: T, budget: Budget
+) -> list[Break]:
     """Return why the type `reader` cannot read data of the type `writer`, or an empty list.
 
     A recursive pair of types is assumed to be compatible while it is being checked. If it then
@@ -48,7 +50,7 @@ def compare(rule: Callable[[T, T], Steps[T]], reader: T, writer: T, budget: Budg
             return broken.get((reader, writer), [])
 
 
-def _walk(
+def _walk[T: Hashable](
     rule: Callable[[T, T], Steps[T]],
     root: tuple[T, T],
     broken: dict[tuple[T, T], list[Break]],

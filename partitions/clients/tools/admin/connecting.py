@@ -71,7 +71,7 @@ _TIMED_OUT: Final = (
 # --- the client
 
 
-def run(
+def run[**P, T](
     target: Target,
     operation: Callable[Concatenate[Client, P], Coroutine[Any, Any, T]],
     /,
@@ -97,7 +97,7 @@ def connected(target: Target) -> Iterator[Client]:
         raise failure(error) from error
 
 
-def complete(work: Coroutine[Any, Any, T]) -> T:
+def complete[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine synchronously, without an event loop, and return its result. It may only
     await the blocking client that `connected` provides."""
     return sockets.run(work)
@@ -187,7 +187,7 @@ async def _responding(client: Client, addresses: Sequence[Address]) -> Address:
     raise ClientError.of_all(errors)
 
 
-async def for_each(
+async def for_each[K, T](
     client: Client,
     items: Iterable[K],
     work: Callable[[K], Awaitable[T]],
@@ -215,7 +215,7 @@ async def for_each(
     }
 
 
-def required(found: Mapping[K, T | Failed]) -> dict[K, T]:
+def required[K, T](found: Mapping[K, T | Failed]) -> dict[K, T]:
     """Return the results of `for_each` if no item has failed, and otherwise raise the first."""
     good = {}
     for item, result in found.items():
@@ -228,7 +228,9 @@ def required(found: Mapping[K, T | Failed]) -> dict[K, T]:
 # --- single brokers, which may be down
 
 
-async def ask(client: Client, address: Address, limit_s: float, work: Work[T]) -> T | ClientError:
+async def ask[T](
+    client: Client, address: Address, limit_s: float, work: Work[T]
+) -> T | ClientError:
     """Run `work` against one broker, without retries and with a timeout of `limit_s`. A ClientError
     is returned instead of raised."""
     with closing(Client(client.network, [address], timeout_s=limit_s, retry=NO_RETRY)) as single:
@@ -238,7 +240,7 @@ async def ask(client: Client, address: Address, limit_s: float, work: Work[T]) -
             return error
 
 
-async def ask_each(
+async def ask_each[K, T](
     client: Client, addresses: Mapping[K, Address], limit_s: float, work: Work[T]
 ) -> dict[K, T | ClientError]:
     """Run `work` against several brokers in parallel, and return each one's result or

@@ -18,7 +18,7 @@ P = TypeVar("P", bound=TopicAndPartition)
 _NAMED_MAX: Final = 10
 
 
-async def read_ends(
+async def read_ends[P: TopicAndPartition](
     client: Client,
     ends: Mapping[P, int],
     wanted: Mapping[P, range],

@@ -279,7 +279,7 @@ def _check_names(topics: list[DeclaredTopic], root: _Table) -> None:
             root.note(each.location, f"the topic {each.name} collides with that of {other}")
 
 
-def _ordered(
+def _ordered[T](
     named: Mapping[str, T], needs: Callable[[T], list[str]], root: _Table, section: str
 ) -> list[T]:
     graph = {name: [x for x in needs(each) if x in named] for name, each in named.items()}

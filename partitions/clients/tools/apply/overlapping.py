@@ -12,7 +12,7 @@ K = TypeVar("K")
 T = TypeVar("T")
 
 
-async def for_all(
+async def for_all[K, T](
     client: Client, items: Collection[K], work: Callable[[K], Awaitable[T]]
 ) -> dict[K, T]:
     """Call `work` concurrently for all items, and return the results, or raise the first failure.

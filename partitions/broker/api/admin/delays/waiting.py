@@ -90,7 +90,7 @@ def _open_transaction(delay_partition: DelayPartition) -> str | None:
     return f"a transaction is open: until it ends, offsets {stable} to {end - 1} are not delivered"
 
 
-def _loaded(result: T | None) -> T:
+def _loaded[T](result: T | None) -> T:
     if result is None:
         text = "the leader is still reading which records wait"
         raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, text)

@@ -108,7 +108,7 @@ class AssignmentPosition(NamedTuple):
 
 
 @dataclass(eq=False, slots=True)
-class AssignedMember(Generic[S]):
+class AssignedMember[S: Subscription]:
     """A member of a group. Change it through its `AssignedGroup`, which indexes its members."""
 
     member_id: str

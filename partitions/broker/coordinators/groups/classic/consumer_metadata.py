@@ -66,7 +66,7 @@ def encode_assignment(partitions: Mapping[str, Sequence[int]]) -> bytes:
     return _VERSION.pack(0) + wire.encode_data(body, 0)
 
 
-def _decode(kind: type[_M], data: bytes) -> _M:
+def _decode[M: wire.Message](kind: type[_M], data: bytes) -> _M:
     """Decode a structure that begins with its version. Newer versions only append fields, so they
     are read as the newest known one."""
     if len(data) < _VERSION.size:

@@ -848,7 +848,7 @@ def _changed(ranges: Iterable[_Range], parts: Iterable[_Part]) -> Iterator[_Rang
             yield each._replace(first=at)
 
 
-def _merged(ranges: Iterable[_Records]) -> list[_Records]:
+def _merged[Records: (_Range, StateBatch)](ranges: Iterable[_Records]) -> list[_Records]:
     """Merge adjacent ranges of offsets that have the same delivery state."""
     found: list[_Records] = []
     for each in ranges:
