@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from functools import partial
 from itertools import cycle, islice
-from typing import Any, TypeVar
+from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
 
@@ -39,7 +39,6 @@ VALUES = 10_000
 """Keyed records have so many different values, as many as a batch has records at most."""
 QUEUED_MAX = 100_000
 """Their producer waits above this many records, so that its queue never refuses one."""
-T = TypeVar("T")
 
 
 def percentiles(seconds: list[float]) -> dict[str, float]:

@@ -4,7 +4,6 @@ part."""
 import socket
 from collections.abc import Iterable, Sequence
 from contextlib import closing
-from typing import TypeVar
 
 from partitions.clients.kafka import (
     NO_RETRY,
@@ -20,7 +19,6 @@ from partitions.clients.kafka.sockets import Sockets, run
 from partitions.protocol import wire
 from raftlog.addresses import split
 
-R = TypeVar("R", bound=wire.Response)
 TIMEOUT_S = 60.0
 READ_BYTES = 1 << 18
 COMMIT_VERSION, FETCH_VERSION, METADATA_VERSION = 8, 7, 9

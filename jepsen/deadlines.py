@@ -12,11 +12,10 @@ from concurrent.futures import Future, wait
 from concurrent.futures.thread import _threads_queues
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
-from typing import Final, NoReturn, TypeVar
+from typing import Final, NoReturn
 
 from jepsen.clients.client import Unsuitable
 
-T = TypeVar("T")
 GRACE_S: Final = 10.0
 """The time that a call gets to end after it was interrupted."""
 CRASH: Final = 255

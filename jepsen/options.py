@@ -2,12 +2,10 @@
 
 from collections.abc import Collection, Mapping
 from math import isfinite
-from typing import Any, Final, Generic, TypeVar, cast
+from typing import Any, Final, cast
 
 from jepsen.clients.client import Unsuitable
 
-V = TypeVar("V", str, int, float, bool)
-T = TypeVar("T")
 HIDDEN: Final = "(secret)"
 _BOOLEANS: Final = {"true": True, "yes": True, "false": False, "no": False}
 _KINDS: Final = {int: "a whole number", float: "a number", bool: "true or false"}

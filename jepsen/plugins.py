@@ -7,11 +7,9 @@ from importlib.util import find_spec
 from pathlib import Path
 from traceback import walk_tb
 from types import ModuleType
-from typing import TypeVar
 
 from jepsen.clients.client import Unsuitable
 
-T = TypeVar("T")
 PROJECT = "_working_directory"
 
 
@@ -41,7 +39,7 @@ def _reason(error: BaseException, module: str) -> str:
     return str(error)
 
 
-class PluginTable(dict[str, T]):
+class PluginTable[T](dict[str, T]):
     """A dictionary from names to the built-in classes of systems under test, or of workloads.
     Looking up a name of the form `module:attribute` imports a user's own class, for example from
     the working directory.

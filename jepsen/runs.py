@@ -15,7 +15,7 @@ from datetime import datetime
 from functools import partial
 from pathlib import Path
 from types import MappingProxyType
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from jepsen.checkers import crashes
 from jepsen.checkers.coverage import CUT, READ_BACK, TIERING, UPLOADED, doubt_tiering
@@ -59,7 +59,6 @@ from jepsen.user_errors import check_system, explained, failover_of, is_built_in
 from jepsen.workloads import WORKLOADS, judging
 from jepsen.workloads.workload import Workload
 
-T = TypeVar("T")
 ADMINISTRATION: Final = "administration"
 """Under this key, a simulation's statistics (`Verdict.figures`) count the administrative requests
 of each kind that the cluster accepted and that had something to do."""

@@ -20,7 +20,7 @@ from functools import partial, wraps
 from inspect import iscoroutine
 from itertools import filterfalse
 from operator import methodcaller
-from typing import Any, Concatenate, Final, ParamSpec, TypeVar, Unpack, cast
+from typing import Any, Concatenate, Final, Unpack, cast
 
 from metadata.store.errors import Closed, LeaseLost, StoreError
 from metadata.store.host import client, on_failure
@@ -33,8 +33,6 @@ from metadata.store.host.statements import Statement
 from metadata.store.host.threads import EventReader, HeldBlock, Opener, StoreThread
 from metadata.store.values import Event, Key
 
-P = ParamSpec("P")
-T = TypeVar("T")
 CANCEL_AGAIN_S: Final = 1.0
 """A task that has lost its lease is cancelled again at this interval, until it leaves its block.
 Its code may swallow a cancellation."""

@@ -18,7 +18,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager
 from functools import partial, wraps
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, ParamSpec, TypeVar, Unpack, cast
+from typing import TYPE_CHECKING, Any, Concatenate, Final, Unpack, cast
 
 from metadata.store.arguments import wait_s, wrong_type
 from metadata.store.errors import LeaseLost
@@ -36,9 +36,6 @@ from metadata.store.host.views import View
 from metadata.store.operations import Compare
 from metadata.store.values import Event, Key, KeyValues
 
-P = ParamSpec("P")
-T = TypeVar("T")
-T_co = TypeVar("T_co", covariant=True)
 CANCEL_CHECK_S: Final = 0.1
 
 
@@ -69,7 +66,7 @@ def connect(*addresses: str, **options: Unpack[ConnectOptions]) -> Store:
     return Store(lambda: client.connect(*addresses, **options))
 
 
-class Held[T_co]:
+class Held[T]:
     """The lease, lock or leadership that a `with` block holds.
 
     The wrapped object is `it`, whose attributes are available here too.
@@ -77,7 +74,7 @@ class Held[T_co]:
     A thread cannot be cancelled when its lease is lost, so call `check` before critical operations.
     """
 
-    it: T_co
+    it: T
 
     if TYPE_CHECKING:  # What `__getattr__` finds, by the type of `it`.
 
@@ -335,7 +332,7 @@ class Store:
         """Follow who leads an election. See `quorate.store.Store.observe`."""
         yield from self._hold(self.thread.store.observe(name, timeout=timeout, **options))
 
-    def _hold(self, wanted: AbstractAsyncContextManager[T]) -> Iterator[T]:
+    def _hold[T](self, wanted: AbstractAsyncContextManager[T]) -> Iterator[T]:
         holding = HeldBlock(self.thread, wanted, lambda: None)
         with _left(holding):
             yield holding.entered.result()

@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, contextmanager, suppress
 from math import ceil
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 from urllib.parse import quote, unquote_to_bytes
 
 import tooz
@@ -33,8 +33,6 @@ from metadata.store.state.rows import VERSION
 from metadata.store.tls import Tls
 from metadata.store.values import delete, get, put, version
 from raftlog.errors import Misconfigured
-
-T = TypeVar("T")
 
 GROUPS: Final = "tooz/groups/"
 """Below this prefix, each tooz group has a key GROUP/, and each of its members a key GROUP/MEMBER
@@ -199,7 +197,7 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         self._store.close()
         self._worker.shutdown()
 
-    def _later(self, work: Callable[[], T]) -> CoordinatorResult[T]:
+    def _later[T](self, work: Callable[[], T]) -> CoordinatorResult[T]:
         if not self.is_started:
             raise tooz.ToozError("start this coordinator first")
         return CoordinatorResult(self._worker.submit(work), translated)

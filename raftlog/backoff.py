@@ -1,9 +1,5 @@
 """Computes exponential backoff: the pause before a retry doubles with each failure."""
 
-from typing import Generic, TypeVar
-
-N = TypeVar("N", int, float)
-
 
 def pause_after[N: (int, float)](failures: int, first: N, longest: N) -> N:
     """Return the pause after `failures` consecutive failures: 0 for none, then `first`, doubling up

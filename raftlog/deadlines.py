@@ -9,11 +9,10 @@ meanwhile is handled first, and the deadline is checked again when the timer nex
 
 from collections.abc import Callable, Hashable
 from heapq import heapify, heappop, heappush
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from raftlog.seams import Reactor, Timer
 
-T = TypeVar("T", bound=Hashable)
 STALE_MAX: Final = 1_000
 """The heap of deadlines is rebuilt without its outdated entries when its size exceeds twice the
 number of current deadlines by this much."""

@@ -8,9 +8,6 @@ of one module that share a name are all marked or none is, which a test checks.
 """
 
 from collections.abc import Callable
-from typing import TypeVar
-
-F = TypeVar("F", bound=Callable[..., object])
 
 _marked: set[tuple[str, str]] = set()
 

@@ -16,14 +16,11 @@ garbage collector would run that block at a time that no seed decides.
 
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from functools import partial
-from typing import Any, Generic, TypeVar, overload
+from typing import Any, overload
 
 from raftlog.boundary import PAUSE_US, boundary_of
 from raftlog.errors import WouldBlock
 from raftlog.seams import Reactor, Timer
-
-T = TypeVar("T")
-E = TypeVar("E", bound=Exception)
 
 
 class Call[T]:

@@ -3,11 +3,9 @@
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
-from typing import TypeVar
 
 from raftlog.seams import Reactor
 
-T = TypeVar("T")
 TURN_US = 10_000
 """After this much work, the next slice waits until the loop has read its sockets."""
 

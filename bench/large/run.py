@@ -10,7 +10,7 @@ import traceback
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import click
 
@@ -25,7 +25,6 @@ ROWS = {
     "growth": growth,
 }
 """Those that leave the disk busy come last."""
-S = TypeVar("S")
 REMOVERS = 32
 SPARE_BYTES = 2 * GB
 """For write-ahead logs, and the reserve below which brokers refuse records."""

@@ -2,6 +2,7 @@
 
 import gc
 import re
+from collections.abc import Callable
 from contextlib import closing
 from dataclasses import fields, replace
 from typing import TYPE_CHECKING, Any
@@ -16,7 +17,6 @@ from cli.servers.console.oidc.settings import CALLBACK_PATH, SCOPES, OidcSetting
 from cli.servers.web.listener import WebListener
 from cli.shared_options import (
     Address,
-    Command,
     Target,
     output_option,
     passed_as,
@@ -35,7 +35,7 @@ PORT = 8080
 ADMIN_PORT = 9644
 
 
-def _oidc_options(command: Command) -> Command:
+def _oidc_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Add the options of single sign-on, passed on as OidcSettings, or None if none is given."""
     options = [
         click.option(

@@ -2,6 +2,7 @@
 
 import re
 import sys
+from collections.abc import Callable
 from typing import Any
 
 import click
@@ -18,7 +19,6 @@ from cli.records.printing import RecordOutput
 from cli.records.ranges import LAST_MAX, RESET_SETTINGS, RecordSelection
 from cli.records.rendering import DEFAULT_FORMAT, FORMAT_HELP, formatter, json_lines
 from cli.shared_options import (
-    Command,
     Target,
     is_given,
     kafkas_property_option,
@@ -59,7 +59,7 @@ class StartOffset(ParamType[str | int]):
         return [CompletionItem(word) for word in words if word.startswith(incomplete)]
 
 
-def selection_options(command: Command) -> Command:
+def selection_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Add the topics and the options that choose records, passed on as one RecordSelection."""
     options = [
         name_argument(

@@ -6,13 +6,13 @@ topic.
 
 import os
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 import click
 
 from cli.records.parsing import Outgoing, RecordFields
-from cli.shared_options import Command, Target, passed_as
+from cli.shared_options import Target, passed_as
 from cli.terminal.output import note
 from metadata.cluster.settings.delays import DELAY_PREFIX
 from partitions.clients.tools.errors import Invalid
@@ -40,7 +40,7 @@ class DelayOptions(NamedTuple):
             yield Outgoing(key, value, [*kept, self.header], timestamp_ms, partition)
 
 
-def delay_options(command: Command) -> Command:
+def delay_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Add `--delay` and `--at`, passed on as `delay`: a DelayOptions, or None."""
     options = [
         click.option(

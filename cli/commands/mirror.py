@@ -1,6 +1,6 @@
 """`quorate mirror`: keep this cluster a copy of another one, and take over from it."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -11,7 +11,6 @@ from cli.input.addresses import AddressText
 from cli.input.paths import UserPath
 from cli.input.values import Seconds
 from cli.shared_options import (
-    Command,
     complete_profiles,
     output_option,
     passed_as,
@@ -44,7 +43,7 @@ def mirror() -> None:
     """Mirror a Kafka or quorate cluster into this one, with its offsets; switch over to it."""
 
 
-def pair_options(command: Command) -> Command:
+def pair_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Add the options of both clusters and of the topics, passed on as one Pair."""
 
     def pair(given: dict[str, Any]) -> Pair:

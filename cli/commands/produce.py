@@ -2,7 +2,7 @@
 
 import os
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -27,7 +27,6 @@ from cli.records.parsing import (
 )
 from cli.records.placement import placed
 from cli.shared_options import (
-    Command,
     Header,
     Target,
     is_given,
@@ -150,7 +149,7 @@ class Tally:
             note("quorate: further lines without a key are only counted")
 
 
-def schema_options(command: Command) -> Command:
+def schema_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Add the options that choose key and value schemas, passed on as `chosen`.
 
     `chosen` maps "key" or "value" to the schema and the name of its Protobuf message, or None.

@@ -1,6 +1,7 @@
 """`quorate schema` lists, registers, checks and deletes the schemas of a schema registry."""
 
 import json
+from collections.abc import Callable
 from contextlib import suppress
 from http import HTTPStatus
 from pathlib import Path
@@ -12,7 +13,6 @@ import msgspec
 from cli.input.param_type import ParamType
 from cli.input.paths import InputFile, UserPath
 from cli.shared_options import (
-    Command,
     Setting,
     Target,
     dry_run_option,
@@ -105,7 +105,7 @@ def schema() -> None:
     """
 
 
-def draft_options(command: Command) -> Command:
+def draft_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Add the subject, the file and the options that describe it, passed on as `draft`."""
     options = [
         click.argument("subject", type=Subject()),

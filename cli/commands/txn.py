@@ -4,7 +4,7 @@ import sys
 import time
 from collections.abc import Awaitable, Callable, Mapping
 from datetime import UTC, datetime
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
@@ -40,7 +40,6 @@ from partitions.clients.tools.errors import (
 from partitions.protocol.errors import ErrorCode
 
 MAX_TIMEOUT = "transaction.max.timeout.ms"
-T = TypeVar("T")
 STATES = (
     *("Empty", "Ongoing", "PrepareCommit", "PrepareAbort"),
     *("CompleteCommit", "CompleteAbort"),

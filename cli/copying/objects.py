@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import trio
 
@@ -25,8 +25,6 @@ from partitions.object_stores.seam import (
     ObjectStoreError,
     ObjectStoreUnavailable,
 )
-
-T = TypeVar("T")
 
 REQUEST_MS: Final = 30_000
 SILENCE_S: Final = 300.0

@@ -5,7 +5,7 @@ import secrets
 import signal
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import closing, contextmanager
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import trio
 
@@ -24,8 +24,6 @@ from raftlog.errors import Misconfigured
 from raftlog.host import Complaints, TrioReactor
 from raftlog.host.peer_listener import listen
 from raftlog.metrics.exposition import TEXT
-
-T = TypeVar("T")
 
 CLIENT_ID: Final = "quorate-copy"
 PROGRESS_S: Final = 5.0

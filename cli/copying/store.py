@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from ipaddress import ip_address
 from math import inf
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import trio
 
@@ -21,8 +21,6 @@ from partitions.clients.tools.errors import Failed, Invalid
 from partitions.protocol.errors import ErrorCode
 from raftlog.addresses import split
 from raftlog.errors import Misconfigured
-
-T = TypeVar("T")
 
 LISTENER: Final = "store.listener"
 UNCHANGED_S: Final = 300.0
@@ -100,7 +98,7 @@ class BrokersStore:
             raise failed[0]
         return found
 
-    async def _using(self, work: Callable[[RemoteStore], Awaitable[T]]) -> T | None:
+    async def _using[T](self, work: Callable[[RemoteStore], Awaitable[T]]) -> T | None:
         """Connect to the key-value store and return the result of `work`, or None if the cluster
         has no store. Raises StoreError and ClientError."""
         if not (addresses := await self._addresses()):
@@ -231,7 +229,7 @@ class BrokersStore:
             if not isinstance(error.__cause__, LoginRequired):  # An earlier run has done it.
                 raise
 
-    async def _required(self, work: Callable[[RemoteStore], Awaitable[T]]) -> T:
+    async def _required[T](self, work: Callable[[RemoteStore], Awaitable[T]]) -> T:
         try:
             if (result := await self._using(work)) is None:
                 raise Failed(

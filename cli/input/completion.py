@@ -5,7 +5,7 @@ silently complete nothing.
 """
 
 from collections.abc import Callable, Coroutine, Iterable
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from partitions.clients.kafka import Client
     from partitions.protocol import wire
 
-R = TypeVar("R", bound="wire.Response")
 PATIENCE_S = 0.7
 NAMES_MAX = 500
 

@@ -2,11 +2,9 @@
 
 import re
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 import click
-
-Command = TypeVar("Command", bound=Callable[..., Any])
 
 _TYPESET_OPTION = re.compile("[\u2010-\u2015\u2212]+-?[A-Za-z][A-Za-z.-]*(=.*)?")
 """An option such as `--partitions` whose dashes Word or a wiki has made typographic. It would
@@ -36,7 +34,9 @@ class _Names(click.Argument):
         return super().handle_parse_result(ctx, opts, args)
 
 
-def name_argument(name: str, flag: str, **more: Any) -> Callable[[Command], Command]:
+def name_argument[Command: Callable[..., Any]](
+    name: str, flag: str, **more: Any
+) -> Callable[[Command], Command]:
     """Add the argument `name`, which may also be given with `flag`. `more` is for click."""
     option = click.option(
         flag,

@@ -4,11 +4,9 @@ They are real but hidden options, so code that walks the command tree still find
 """
 
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 import click
-
-Command = TypeVar("Command", bound=Callable[..., Any])
 
 
 class Spelling(click.Option):
@@ -22,7 +20,9 @@ class Spelling(click.Option):
         return None, args
 
 
-def also_spelled(name: str, *flags: str, **form: Any) -> Callable[[Command], Command]:
+def also_spelled[Command: Callable[..., Any]](
+    name: str, *flags: str, **form: Any
+) -> Callable[[Command], Command]:
     """Add `flags` as hidden aliases of the option whose parameter is called `name`. If that option
     has `is_flag` or `multiple`, pass the same in `form`."""
     return click.option(name, *flags, cls=Spelling, hidden=True, expose_value=False, **form)

@@ -7,14 +7,12 @@ import os
 import time
 from collections.abc import Callable
 from math import isnan
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
 from cli.input.param_type import ParamType
 from metadata.input import units
-
-T = TypeVar("T")
 
 
 def _read[T](

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Coroutine, Iterable
 from contextlib import closing
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from jepsen.clients.client import AsyncClient, Failed, Unknown
 from jepsen.clients.protocol import new_client
@@ -11,8 +11,7 @@ from partitions.clients.kafka.security import Security
 from partitions.clients.kafka.socket_base import NO_SECURITY
 from partitions.clients.kafka.sockets import Sockets, run
 
-T = TypeVar("T")
-Work = Callable[[Client], Coroutine[Any, Any, T]]
+type Work[T] = Callable[[Client], Coroutine[Any, Any, T]]
 
 LOOK_S: Final = 1.0
 CHANGE_S: Final = 2.0

@@ -15,11 +15,10 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import cache
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from raftlog.system import mount_namespace
 
-T = TypeVar("T")
 BUSY_S: Final = 20.0
 POLL_S: Final = 0.02
 OPTIONS: Final = b"commit=3600,noauto_da_alloc,noinit_itable,errors=remount-ro"

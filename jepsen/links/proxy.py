@@ -17,7 +17,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 from contextlib import suppress
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import trio
 
@@ -25,7 +25,6 @@ from jepsen.links.relay import PassThrough, Relay, RelayedChunk
 from raftlog import free_ports, system
 from raftlog.system import Address
 
-T = TypeVar("T")
 Delay = tuple[float, float]
 """The minimum and maximum of a random delay, in seconds."""
 NO_DELAY: Final = (0.0, 0.0)
@@ -297,7 +296,7 @@ class ProxyThread:
             self.call(self._nursery.cancel_scope.cancel)
         self._thread.join()
 
-    def call(self, function: Callable[[], T]) -> T:
+    def call[T](self, function: Callable[[], T]) -> T:
         """Call a function in the proxies' thread. Raises RunFinishedError if it has ended."""
         return trio.from_thread.run_sync(function, trio_token=self._token)
 

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import trio
 
@@ -18,7 +18,6 @@ from jepsen.systems.processes import READY_S, STOP_S, Processes
 from jepsen.systems.system import System
 from jepsen.user_errors import is_built_in
 
-T = TypeVar("T")
 BASE_S: Final = 30.0
 """A call may take this long, plus a multiple of `--start-timeout`."""
 START_TIMEOUTS: Final = 5
@@ -55,7 +54,7 @@ class AdapterCalls:
         self._waiting: dict[trio.CancelScope, bool] = {}
         """The scope of each call that is under way, and whether that call heals."""
 
-    async def step(
+    async def step[T](
         self, what: str, call: Callable[..., T], *arguments: Any, heals: bool = False
     ) -> T:
         """Make a call in a thread. A cancellation waits for it, so that no heal overlaps it."""

@@ -16,7 +16,7 @@ from itertools import count
 from pathlib import Path
 from random import Random
 from time import monotonic
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import trio
 
@@ -33,7 +33,6 @@ from jepsen.live.nemesis import LiveNemesis
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.wire import ApiKey
 
-E = TypeVar("E", bound=IntEnum)
 END_OF_INPUT: Final = "\x04"
 CALM_S: Final = (0.0, 1.0)
 LASTS_S: Final = (0.5, 3.0)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from time import monotonic
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from jepsen.clients.blocking import Work, ask
 from jepsen.clients.client import Unsuitable
@@ -25,7 +25,6 @@ from partitions.protocol import wire
 from raftlog import system
 from raftlog.disk.properties import Properties, Voter
 
-T = TypeVar("T")
 WAL_SEGMENT_BYTES: Final = 8 * 1024 * 1024
 """Small, because each broker preallocates two segments."""
 SETTLE_S: Final = 15.0
@@ -256,7 +255,7 @@ class Brokers(Quorate):
         """Request the metadata of all topics from a node. Return None if it does not respond."""
         return self._ask(node, Client.metadata)
 
-    def _ask(self, node: int, look: Work[T]) -> T | None:
+    def _ask[T](self, node: int, look: Work[T]) -> T | None:
         return ask(self.address(node), look, self.client_security.security)
 
 

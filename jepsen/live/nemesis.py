@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from random import Random
-from typing import Any, Final, Protocol, TypeVar, cast
+from typing import Any, Final, Protocol, cast
 
 import trio
 
@@ -18,7 +18,6 @@ from jepsen.live.failovers import LeaderChangeWatch
 from jepsen.live.leaders import ASK_DURING_FAULT_S, ASK_S, GuardedSystem, WithKnownLeader
 from jepsen.systems.system import System
 
-T = TypeVar("T")
 NOTICE_S: Final = 1.0
 """A workload that prepares for faults is told of them this many seconds ahead."""
 BURST_S: Final = 0.1
@@ -127,7 +126,7 @@ class LiveNemesis:
         for fault in faults:
             self._doubts.setdefault(fault, reason)
 
-    async def _inject(self, name: str, call: Callable[[System], T], system: System) -> T:
+    async def _inject[T](self, name: str, call: Callable[[System], T], system: System) -> T:
         """Begin or change a fault. A call that is abandoned may still act after the heal."""
         try:
             return await self._step(f"call for the fault {name}", call, system)

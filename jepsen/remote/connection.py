@@ -11,14 +11,13 @@ from contextlib import suppress
 from importlib.resources import files
 from itertools import count
 from threading import Lock, Thread
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import asyncssh
 
 from jepsen.clients.client import Unsuitable
 from jepsen.remote.logins import Ssh, SshLogin
 
-T = TypeVar("T")
 MODULES: Final = (
     *(f"jepsen.hosts.{name}" for name in ("host", "process_reaper", "process_tree")),
     *(f"jepsen.remote.node.{name}" for name in ("agent", "firewall", "probes", "serving")),
@@ -124,7 +123,7 @@ class MachineConnection:
         self._thread.join()
         self._loop.close()
 
-    def _wait(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    def _wait[T](self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         with suppress(CancelledError):
             with self._closing:
                 if self._is_closed:

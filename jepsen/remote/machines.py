@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from itertools import permutations
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from jepsen.clients.client import Unsuitable
 from jepsen.links.links import CLIENT, EFFECTS, Effect, Link, Links
@@ -18,7 +18,6 @@ from jepsen.remote.node import probes
 from jepsen.remote.node.firewall import FROM_CLIENTS, TO_CLIENTS, VERDICTS
 from raftlog import free_ports
 
-K = TypeVar("K")
 CONNECT_S: Final = 5.0
 LACKS: Final[dict[Effect, str]] = {
     "slow": "a delay would replace the queueing discipline of the machines' interfaces",

@@ -3,15 +3,13 @@
 from collections.abc import Callable, Sequence
 from importlib.util import find_spec
 from pathlib import Path
-from typing import ClassVar, TypeVar
+from typing import ClassVar
 
 from jepsen.clients.client import Client, Failed, Unknown, Unsuitable
 from jepsen.clients.etcd import EtcdKeys, etcd_client
 from jepsen.clients.key_value import CLIENTS
 from jepsen.links.links import Links
 from jepsen.systems.processes import Processes
-
-T = TypeVar("T")
 
 
 def program() -> Path:
@@ -98,7 +96,7 @@ class Etcd(Processes):
         wal = self.data_directory(node) / "member" / "wal"
         return node in self._replaced and self.links.is_local and not wal.exists()
 
-    def _ask_any(self, nodes: Sequence[int], ask: Callable[[EtcdKeys], T]) -> T:
+    def _ask_any[T](self, nodes: Sequence[int], ask: Callable[[EtcdKeys], T]) -> T:
         """Call `ask` on each of these nodes until one succeeds. Raise the last error if none
         does."""
         error: Exception = Failed("there are no other nodes")

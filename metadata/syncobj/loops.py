@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Generator
 from functools import partial
 from queue import Empty, SimpleQueue
-from typing import Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 import trio
 
@@ -15,7 +15,6 @@ from raftlog.errors import Interrupted
 from raftlog.host import poller
 from raftlog.interruptions import is_interruption, raise_if_from_signal
 
-T = TypeVar("T")
 Main = Callable[[], Awaitable[None]]
 BUSY_S: Final = 0.01
 """A call of `doTick` that keeps finding more work returns after this many seconds, or after its
@@ -40,7 +39,7 @@ class Loop(Protocol):
     def join(self) -> None:
         """Wait until the loop has exited. The caller must have asked it to stop."""
 
-    def in_program(self, work: Callable[[], T]) -> T:
+    def in_program[T](self, work: Callable[[], T]) -> T:
         """For the member: run `work`, which uses the program's objects, in `thread`."""
 
     def for_program(self, callback: Callable[..., Any]) -> Callable[..., Any]:
@@ -70,7 +69,7 @@ class ThreadLoop:
         if self.thread is not None and self.thread is not threading.current_thread():
             self.thread.join()
 
-    def in_program(self, work: Callable[[], T]) -> T:
+    def in_program[T](self, work: Callable[[], T]) -> T:
         return work()
 
     def for_program(self, callback: Callable[..., object]) -> Callable[..., object]:
@@ -169,7 +168,7 @@ class TickedLoop(trio.abc.Instrument):
         if time.monotonic() >= self._until_s and not self._is_interrupted:
             self._wait_for(_Job(None))
 
-    def in_program(self, work: Callable[[], T]) -> T:
+    def in_program[T](self, work: Callable[[], T]) -> T:
         job = _Job(work)
         if not self._is_interrupted:
             self._wait_for(job)

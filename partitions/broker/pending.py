@@ -5,9 +5,6 @@ returns a `Pending`. Whoever obtains the result calls `resolve`, on the event lo
 """
 
 from collections.abc import Callable
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
 class Pending[T]:

@@ -14,7 +14,6 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from queue import SimpleQueue
-from typing import Generic, TypeVar
 
 import trio
 
@@ -42,7 +41,6 @@ from partitions.object_stores.seam import (
 )
 from raftlog.seams import Reactor
 
-Result = TypeVar("Result")
 Job = Callable[[], None]
 
 WRITERS = UPLOADS_MAX
@@ -309,7 +307,7 @@ class ThreadedObjectStore:
         request = _Request[None](self._reactor, self._threads.removers, self._limit_us, done)
         request.start(lambda: self._for(*kept).delete(kept))
 
-    def _other(
+    def _other[Result](
         self, work: Callable[[], Result], done: Callable[[Result | ObjectStoreError], None]
     ) -> None:
         _Request[Result](self._reactor, self._threads.others, self._limit_us, done).start(work)

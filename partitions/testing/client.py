@@ -6,7 +6,7 @@ but `pipeline` has one request in flight at a time, so a client's writes are ord
 """
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from partitions.clients.kafka import (
     ANY,
@@ -29,8 +29,6 @@ from partitions.protocol.errors import ErrorCode
 from partitions.protocol.wire import ApiKey
 from partitions.testing.network import US, SimNetwork, address_of
 from raftlog.types import ReplicaId
-
-T = TypeVar("T")
 
 TIMEOUT_S: Final = 1.5
 RETRY: Final = RetryPolicy(
@@ -117,7 +115,9 @@ class SimClient(Client):
     def patience_us(self, patience_us: int) -> None:
         self.retry = self.retry._replace(timeout_s=patience_us / US)
 
-    async def retrying(self, attempt: Callable[[], Awaitable[T]], *, idempotent: bool = False) -> T:
+    async def retrying[T](
+        self, attempt: Callable[[], Awaitable[T]], *, idempotent: bool = False
+    ) -> T:
         """Retry `attempt` even if it is not idempotent, and add every error to the trace."""
 
         async def traced() -> T:

@@ -6,7 +6,7 @@ from contextlib import suppress
 from copy import copy
 from itertools import count
 from random import Random
-from typing import Any, TypeVar
+from typing import Any
 
 from partitions.broker.replicas.replica import PartitionReplica
 from partitions.testing.broker import SimBroker
@@ -15,8 +15,6 @@ from partitions.testing.network import SimNetwork, address_of
 from partitions.testing.tasks import Promise, sleep, spawn
 from partitions.testing.transactions import TransactionalProducer
 from partitions.testing.world import SimWorld
-
-T = TypeVar("T")
 
 LIMIT_US = 120_000_000
 CLIENT_ADDRESS_FIRST = 101
@@ -92,11 +90,11 @@ class SimCluster:
 
     # --- running
 
-    def spawn(self, work: Coroutine[Any, Any, T]) -> Promise[T]:
+    def spawn[T](self, work: Coroutine[Any, Any, T]) -> Promise[T]:
         """Run a coroutine in the background; its exceptions are raised by `run`."""
         return spawn(self.reactor, work)
 
-    def run(self, work: Coroutine[Any, Any, T], *, limit_us: int = LIMIT_US) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T], *, limit_us: int = LIMIT_US) -> T:
         """Run the simulation until `work` is done. Raises Stuck after `limit_us`."""
         result = self.spawn(work)
         if not self.reactor.run_until(

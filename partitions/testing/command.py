@@ -2,7 +2,7 @@
 request."""
 
 from collections.abc import Coroutine, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from partitions.clients.kafka import Address, Client, RetryPolicy
 from partitions.object_stores.seam import BytesContent, ObjectListing, ObjectStoreError
@@ -12,9 +12,6 @@ from partitions.testing.network import SimConnection, SimNetwork
 from partitions.testing.object_store import MemoryBucket, MemoryObjectStore
 from partitions.testing.tasks import Promise
 from partitions.testing.world import node_of
-
-T = TypeVar("T")
-R = TypeVar("R", bound=wire.Response)
 
 
 class Killed(BaseException):
@@ -79,7 +76,7 @@ class SimCommand(SimNetwork):
         await super().sleep(seconds)
         await self.if_alive()
 
-    async def gather(self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
+    async def gather[T](self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
         async def unless_killed(work: Coroutine[Any, Any, T]) -> Any:
             try:
                 return await work
@@ -124,7 +121,7 @@ class SimCommand(SimNetwork):
 class _Connection(SimConnection):
     _network: SimCommand
 
-    async def request(
+    async def request[R: wire.Response](
         self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False
     ) -> R:
         await self._network.calling(request.API_KEY.name)

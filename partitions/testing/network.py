@@ -4,7 +4,7 @@ import math
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Sequence
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from partitions.clients.kafka import Address
 from partitions.clients.kafka.pipeline import PipelinedCall, RequestPipeline
@@ -15,8 +15,6 @@ from raftlog.seams import Timer
 from raftlog.testing.reactor import EPOCH_MS
 from raftlog.testing.streams import Stream
 
-T = TypeVar("T")
-R = TypeVar("R", bound=wire.Response)
 US: Final = 1_000_000
 BREAK_CHANCES: Final = (0, 0.02, 0.2)
 """The values from which simulations draw a `break_chance`."""
@@ -64,13 +62,13 @@ class SimNetwork:
     async def sleep(self, seconds: float) -> None:
         await sleep(self.world.reactor, round(seconds * US))
 
-    async def gather(self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
+    async def gather[T](self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
         """Run the coroutines concurrently, and return their results. An exception in any of them
         ends the simulation."""
         return [await task for task in [spawn(self.world.reactor, work) for work in works]]
 
 
-class _Response(Awaitable[T]):
+class _Response[T](Awaitable[T]):
     """An awaitable for the response to a request that was already sent. Unlike a coroutine, it
     causes no warning if it is never awaited, as when a client gives up after an earlier request has
     failed."""
@@ -120,7 +118,7 @@ class SimConnection:
             self._time_out()
             raise TimeoutError
 
-    def request(
+    def request[R: wire.Response](
         self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False
     ) -> Awaitable[R]:
         done = Promise[None]()
@@ -139,7 +137,7 @@ class SimConnection:
             self._stream.close()
         self._end()
 
-    async def _result(self, call: PipelinedCall[R], done: Promise[None]) -> R:
+    async def _result[R: wire.Response](self, call: PipelinedCall[R], done: Promise[None]) -> R:
         await done
         if isinstance(call.outcome, OSError):
             self._network.failures += 1

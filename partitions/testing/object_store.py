@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from random import Random
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from partitions.object_stores.seam import (
     PAGE_OBJECTS_MAX,
@@ -30,8 +30,6 @@ from partitions.object_stores.seam import (
 )
 from raftlog.seams import Reactor
 from raftlog.testing.reactor import VirtualReactor
-
-Result = TypeVar("Result")
 
 
 class Fate(NamedTuple):
@@ -155,7 +153,7 @@ class MemoryObjectStore:
         assert len(keys) <= PAGE_OBJECTS_MAX
         self._request("delete", keys[0] if keys else "", partial(self._remove, tuple(keys)), done)
 
-    def _request(
+    def _request[Result](
         self,
         operation: str,
         key: str,

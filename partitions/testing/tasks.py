@@ -6,11 +6,9 @@ a task are raised by the reactor's `step`.
 """
 
 from collections.abc import Callable, Coroutine, Generator
-from typing import Any, Generic, TypeVar, cast
+from typing import Any, cast
 
 from raftlog.testing.reactor import VirtualReactor
-
-T = TypeVar("T")
 
 
 class Promise[T]:

@@ -7,12 +7,10 @@ on the background thread, and the caller's next attempt takes that result.
 import errno
 from collections.abc import Callable, Hashable
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from raftlog.errors import CorruptLog, ReadDone, ReadFailed, WouldBlock
 from raftlog.seams import File, Reactor
-
-T = TypeVar("T")
 
 TRANSIENT = frozenset(
     {errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EAGAIN, errno.ETIMEDOUT}
@@ -60,7 +58,7 @@ class ColdReads:
         the log's files were truncated or replaced."""
         self._results = {}
 
-    def read(self, key: Hashable, at_once: Callable[[], T | None], job: Callable[[], T]) -> T:
+    def read[T](self, key: Hashable, at_once: Callable[[], T | None], job: Callable[[], T]) -> T:
         """Read without blocking: return what a background read has stored under `key`, or else what
         `at_once` finds in the page cache.
 

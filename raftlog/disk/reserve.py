@@ -6,13 +6,10 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import TypeVar
 
 from raftlog import system
 from raftlog.disk.fs import OsFile, OsFileSystem
 from raftlog.interruptions import raise_if_from_signal
-
-T = TypeVar("T")
 
 RETRY_S = 0.01
 RETRIES_MAX = 30_000
@@ -72,7 +69,7 @@ class Reserve:
             return _NAMES.get(error.errno or 0, str(error))
         return None
 
-    def retry(self, call: Callable[[], T]) -> T:
+    def retry[T](self, call: Callable[[], T]) -> T:
         """Run `call` and return its result. While it fails for lack of a file descriptor, close a
         spare one or wait, and retry."""
         for _ in range(RETRIES_MAX):
@@ -84,7 +81,7 @@ class Reserve:
                 self._make_space(_NAMES[error.errno])
         return call()
 
-    def retry_briefly(self, call: Callable[[], T]) -> T:
+    def retry_briefly[T](self, call: Callable[[], T]) -> T:
         """Run `call`, and close spare descriptors to retry it while it fails for lack of one.
 
         This is for calls that are allowed to fail, so it never waits, and leaves half of the spare
@@ -144,7 +141,7 @@ class ReserveFileSystem(OsFileSystem):
     def sync_directory(self, path: str) -> None:
         self._borrowing(partial(super().sync_directory, path))
 
-    def _borrowing(self, call: Callable[[], T]) -> T:
+    def _borrowing[T](self, call: Callable[[], T]) -> T:
         try:
             return self._retry(call)
         finally:

@@ -10,7 +10,7 @@ import os
 import socket
 import threading
 from contextlib import suppress
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 from weakref import WeakSet
 
 CHILD_S: Final = 5.0
@@ -22,9 +22,6 @@ class Descriptor(Protocol):
 
     def fileno(self) -> int:
         """Return the file descriptor, or -1 if the object is closed."""
-
-
-D = TypeVar("D", bound=Descriptor)
 
 
 class _Fork(threading.local):

@@ -9,7 +9,7 @@ from functools import partial
 from heapq import heappop, heappush
 from queue import SimpleQueue
 from random import Random, SystemRandom
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 from trio.lowlevel import Abort, current_task, reschedule, wait_task_rescheduled
@@ -27,7 +27,6 @@ ALARM_MAX_US: Final = 3_600_000_000
 
 Job = Callable[[], object]
 Done = Callable[[BaseException | None], None]
-Result = TypeVar("Result")
 
 
 class Wake:
@@ -258,7 +257,7 @@ class TrioReactor:
                     nursery.start_soon(self._serve_results, storage_thread)
                 task_status.started()
 
-    def run_pass(self, handle: Callable[[memoryview], Result], view: memoryview) -> Result:
+    def run_pass[Result](self, handle: Callable[[memoryview], Result], view: memoryview) -> Result:
         """Call `handle` on the bytes received from a socket, and then run the callbacks that it
         deferred with `call_soon`.
 

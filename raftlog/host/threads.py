@@ -2,11 +2,8 @@
 
 import errno
 from collections.abc import Callable
-from typing import TypeVar
 
 import trio
-
-T = TypeVar("T")
 
 
 async def in_thread[T](call: Callable[[], T], limiter: trio.CapacityLimiter | None = None) -> T:

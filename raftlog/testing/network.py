@@ -15,11 +15,10 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from random import Random
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from raftlog.testing.reactor import VirtualProcess, VirtualReactor
 
-Item = TypeVar("Item")
 Address = int
 
 

@@ -18,12 +18,10 @@ Rules:
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from raftlog.testing.network import Address, Link, SendQueue, VirtualNetwork
 from raftlog.testing.reactor import VirtualProcess, VirtualReactor
-
-Item = TypeVar("Item")
 
 RETRANSMIT_US = 200_000
 CONNECT_AGAIN_US = 1_000_000

@@ -44,7 +44,7 @@ class Box:
     items: list[int] = field(default_factory=list)
 
 
-class Base:
+class Base[T: tuple[int, ...]]:
     def size(self) -> int:
         return 1
 
@@ -70,7 +70,7 @@ class Sub(Base):
     def size(self):
         return 5
 """
-LOOKS = """
+LOOKS = """"A module that looks up names."
 import time
 from typing import Any
 
@@ -327,7 +327,7 @@ def test_remembered_look_ups_notice_every_change(tree):
 def test_sources_that_do_not_compile_are_tried_once(tree):
     if build(tree, "--probe").returncode:
         pytest.skip("there is no C compiler, or Python's headers are missing")
-    (tree / "raftlog/small.py").write_text("lazy = (n for n in range(3))\n")
+    (tree / "raftlog/small.py").write_text('"""Refused."""\nlazy = (n for n in range(3))\n')
     assert "mypyc refuses" in build(tree, "--if-possible").stderr
     (line,) = build(tree, "--if-possible").stderr.splitlines()
     assert "has failed before" in line

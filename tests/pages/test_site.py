@@ -3,7 +3,6 @@
 import re
 import subprocess
 import sys
-from typing import ParamSpec, TypeVar
 from urllib.parse import quote
 
 import pytest
@@ -31,9 +30,7 @@ def test_every_public_name_has_an_entry(built):
     inventory = InventoryFile.loads((built / "objects.inv").read_bytes(), uri="").data
     entries = {name for kind in inventory if kind.startswith("py:") for name in inventory[kind]}
     public = {f"quorate.{name}" for name in quorate.__all__ if not name.startswith("_")}
-    for name, thing in public_names():
-        if not isinstance(thing, TypeVar | ParamSpec):
-            public.add(as_imported(name))
+    public |= {as_imported(name) for name, _ in public_names()}
     assert "quorate.store.TxnResult" in public
     assert public <= entries, sorted(public - entries)
 

@@ -1,6 +1,7 @@
 """The options that the commands of `quorate backup` share."""
 
 import os
+from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -10,7 +11,7 @@ from cli.input.addresses import AddressList
 from cli.input.paths import UserPath
 from cli.input.values import Amount
 from cli.meta_credentials import Credentials
-from cli.shared_options import Command, passed_as
+from cli.shared_options import passed_as
 from cli.variables import BACKUP_PASSPHRASE_VARIABLE
 from metadata.input import files, units
 from partitions.clients.tools.errors import Invalid
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
     from cli.copying.store import StoreAccess
 
 
-def location_options(command: Command) -> Command:
+def location_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Add the argument URL, `--endpoint` and `--region`, passed on as one BackupLocation."""
 
     def location(given: dict[str, Any]) -> BackupLocation:
@@ -47,7 +48,7 @@ def location_options(command: Command) -> Command:
     return passed_as("location", location, options, command)
 
 
-def passphrase_option(command: Command) -> Command:
+def passphrase_option[Command: Callable[..., Any]](command: Command) -> Command:
     """Add `--passphrase-file`, passed on as `passphrase`: its text, or None."""
 
     def passphrase(given: dict[str, Any]) -> str | None:
@@ -67,7 +68,7 @@ def passphrase_option(command: Command) -> Command:
     return passed_as("passphrase", passphrase, [option], command)
 
 
-def store_options(command: Command) -> Command:
+def store_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Add the options `--store` and `--no-store`, which give the addresses of the brokers'
     key-value store, or leave it out of a backup or restore.
 
@@ -103,7 +104,7 @@ def store_options(command: Command) -> Command:
     return passed_as("store", access, options, command)
 
 
-def unprotected_option(command: Command) -> Command:
+def unprotected_option[Command: Callable[..., Any]](command: Command) -> Command:
     """Add `--allow-unprotected`."""
     return click.option(
         "--allow-unprotected",
@@ -113,7 +114,7 @@ def unprotected_option(command: Command) -> Command:
     )(command)
 
 
-def rate_option(command: Command) -> Command:
+def rate_option[Command: Callable[..., Any]](command: Command) -> Command:
     """Add `--rate`, passed on as `rate`: bytes per second, or None."""
     return click.option(
         "--rate",

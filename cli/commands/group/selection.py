@@ -1,10 +1,12 @@
 """The commands of `quorate group` choose their groups by name, or with `--all-groups`."""
 
+from collections.abc import Callable
+from typing import Any
+
 import click
 
 from cli.input.completion import complete_groups
 from cli.input.names import name_argument
-from cli.shared_options import Command
 from cli.terminal.output import note
 from partitions.clients.kafka import Client, visibility
 from partitions.clients.tools.admin.connecting import retold
@@ -12,7 +14,7 @@ from partitions.clients.tools.admin.groups import listing
 from partitions.clients.tools.errors import Incomplete, Invalid
 
 
-def groups_argument(command: Command) -> Command:
+def groups_argument[Command: Callable[..., Any]](command: Command) -> Command:
     """Add GROUP..., passed on as `names`, and `--all-groups`."""
     everything = click.option("--all-groups", is_flag=True, help="Every group, instead of GROUP.")
     return name_argument(

@@ -1,7 +1,7 @@
 """Connects to a key-value store for one command, and converts its errors into Failed errors."""
 
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from cli.logs import configure
 from cli.shared_options import StoreTarget
@@ -23,8 +23,6 @@ from partitions.clients.tools.notices import waiting
 if TYPE_CHECKING:
     from metadata import Store
     from metadata.store.errors import StoreError
-
-T = TypeVar("T")
 
 
 def ask[T](members: StoreTarget, question: Callable[[Store], Awaitable[T]]) -> T:

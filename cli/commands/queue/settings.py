@@ -1,11 +1,12 @@
 """The options of `queue create` and `queue alter` that become settings of the share group."""
 
+from collections.abc import Callable
 from typing import Any
 
 import click
 
 from cli.input.values import Seconds
-from cli.shared_options import Command, Number, passed_as
+from cli.shared_options import Number, passed_as
 from partitions.clients.tools.admin.queues.settings import OPTIONS
 
 
@@ -17,7 +18,7 @@ def _settings(given: dict[str, Any]) -> dict[str, str]:
     return found
 
 
-def settings_options(command: Command) -> Command:
+def settings_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Add --deliveries, --lock and the backoff options, passed on as a dict of group `settings`.
 
     Options that the user did not give are left out of the dict.

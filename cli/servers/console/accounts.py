@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Awaitable, Coroutine, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from weakref import WeakSet
 
 import trio
@@ -24,8 +24,6 @@ from partitions.clients.tools.admin.broker_views import ASK_S, BrokerView
 from partitions.clients.tools.target import Target, step_s
 from partitions.protocol import wire
 
-T = TypeVar("T")
-R = TypeVar("R", bound=wire.Response)
 PAGE_RETRY: Final = RetryPolicy(0.3)
 """Requests for a page retry only briefly. The page reports what is missing, and soon polls
 again."""
@@ -125,7 +123,7 @@ class _Avoiding:
     async def sleep(self, seconds: float) -> None:
         await self._inner.sleep(seconds)
 
-    async def gather(self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
+    async def gather[T](self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
         return await self._inner.gather(works)
 
 
@@ -152,12 +150,12 @@ class _Connection:
             raise ConnectionError(self._down[self.address])
         await self._counted(self._inner.open(timeout_s))
 
-    def request(
+    def request[R: wire.Response](
         self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False
     ) -> Awaitable[R]:
         return self._counted(self._inner.request(request, version, timeout_s, alone))
 
-    async def _counted(self, call: Awaitable[T]) -> T:
+    async def _counted[T](self, call: Awaitable[T]) -> T:
         self._calls += 1
         try:
             return await call

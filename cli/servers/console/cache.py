@@ -3,13 +3,12 @@
 import math
 from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass, field
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import trio
 
 from cli.servers.console.routes import ViewRefused
 
-T = TypeVar("T")
 FRESH_S: Final = 2.0
 ENTRIES_MAX: Final = 256
 
@@ -32,7 +31,7 @@ class Cache:
         self._nursery, self._now_s = nursery, now_s
         self._entries: dict[Hashable, _Entry] = {}
 
-    async def get(
+    async def get[T](
         self, key: Hashable, work: Callable[[], Awaitable[T]], max_age_s: float = FRESH_S
     ) -> T:
         """Run `work` and return its result, unless a run with this key is in progress or recent.

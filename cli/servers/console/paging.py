@@ -2,11 +2,10 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
-T = TypeVar("T")
 ROWS: Final = 50
-Keys = Mapping[str, Callable[[T], object]]
+type Keys[T] = Mapping[str, Callable[[T], object]]
 """Sort keys by column, for the columns that are not simply a field of the row."""
 
 

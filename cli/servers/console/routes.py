@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote, unquote, urlencode
 
 from starlette.responses import Response
@@ -29,11 +29,6 @@ class ViewRefused(Exception):
         self.page: Data | None = None
         """If this is set, the error is shown on the requested page itself: that page's template is
         rendered with this data, and with the message in the variable `error`."""
-
-
-Page = TypeVar("Page", bound=Callable[..., Awaitable[Data]])
-Action = TypeVar("Action", bound=Callable[..., Awaitable[Done]])
-Raw = TypeVar("Raw", bound=Callable[..., Awaitable[Response]])
 
 
 class Route(NamedTuple):
@@ -67,7 +62,7 @@ class ConsoleRoutes:
 
     all: list[Route] = field(default_factory=list)
 
-    def page(
+    def page[Page: Callable[..., Awaitable[Data]]](
         self, path: str, template: str, *, when_down: bool = False, is_public: bool = False
     ) -> Callable[[Page], Page]:
         """Register a GET view whose data fills a template, or is sent as JSON."""
@@ -78,7 +73,7 @@ class ConsoleRoutes:
 
         return add
 
-    def action(
+    def action[Action: Callable[..., Awaitable[Done]]](
         self,
         path: str,
         *,
@@ -101,7 +96,7 @@ class ConsoleRoutes:
 
         return add
 
-    def raw(
+    def raw[Raw: Callable[..., Awaitable[Response]]](
         self, path: str, template: str = "", *, is_public: bool = False
     ) -> Callable[[Raw], Raw]:
         """Register a GET view that builds its own response, such as a download. `template` is for

@@ -8,7 +8,7 @@ import re
 from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from starlette.datastructures import QueryParams
 
@@ -31,7 +31,6 @@ from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from raftlog.metrics.parsing import MetricSample
 
-T = TypeVar("T")
 LARGEST: Final = 2**63 - 1
 _KEYS_MAX: Final = 5000
 """One FindCoordinator request names at most this many groups."""
@@ -123,11 +122,11 @@ class Visit:
         """Return whether the query sorts by one of these fields, in either direction."""
         return self.text("sort").removeprefix("-") in names
 
-    def ordered(self, rows: Sequence[T], keys: paging.Keys[T] | None = None) -> list[T]:
+    def ordered[T](self, rows: Sequence[T], keys: paging.Keys[T] | None = None) -> list[T]:
         """Sort rows by the field that the query parameter `sort` names."""
         return list(paging.ordered(rows, self.text("sort"), keys))
 
-    def paged(
+    def paged[T](
         self,
         rows: Sequence[T],
         size: int = paging.ROWS,
@@ -139,7 +138,7 @@ class Visit:
 
     # --- what is shared
 
-    async def shared(
+    async def shared[T](
         self, key: Hashable, work: Callable[[], Awaitable[T]], max_age_s: float = FRESH_S
     ) -> T:
         """Return the result of `work`, cached for all tabs of this user. Callers must not modify

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import islice
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from uuid import UUID
 
 import msgspec
@@ -21,7 +21,6 @@ from partitions.protocol.schemas import names
 from partitions.protocol.schemas.records import NUMBER_MAX, SchemaValue
 from partitions.protocol.schemas.state import RegistryState, StoredSchema, SubjectVersion
 
-T = TypeVar("T")
 Route = Callable[..., Awaitable[object]]
 """A route is called with a `RegistryCall`, followed by the variable segments of its path."""
 Document = dict[str, Any]
@@ -78,14 +77,14 @@ class RegistryCall:
         `True`."""
         return self.text(name).lower() == "true"
 
-    def page(self, items: Iterable[T], limit_max: int = NUMBER_MAX) -> list[T]:
+    def page[T](self, items: Iterable[T], limit_max: int = NUMBER_MAX) -> list[T]:
         """Return the items that the query parameters `offset` and `limit` select."""
         offset, limit = number(self.text("offset") or "0"), number(self.text("limit") or "-1")
         if offset is None or limit is None or offset < 0:
             raise RegistryRefusal(Code.BAD_REQUEST, "offset and limit must be whole numbers.")
         return list(islice(items, offset, offset + (limit if 0 < limit < limit_max else limit_max)))
 
-    def decoded(self, shape: type[T]) -> T:
+    def decoded[T](self, shape: type[T]) -> T:
         """Parse the request's JSON body, and validate it as the type `shape`."""
         try:
             return msgspec.json.decode(self.body.removeprefix(BOM_UTF8), type=shape, strict=False)

@@ -4,7 +4,7 @@ import gc
 from collections.abc import Callable
 from contextlib import closing
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 
@@ -25,8 +25,6 @@ from partitions.protocol.errors import ErrorCode
 from partitions.protocol.schemas.state import RegistryState
 from raftlog.host.faults import keep_running
 from raftlog.logs import get_logger
-
-T = TypeVar("T")
 
 log = get_logger()
 
@@ -59,7 +57,7 @@ class TrioHost:
         """Create a trio lock, for the registry's core, which does not import trio itself."""
         return trio.Lock()
 
-    async def blocking(self, work: Callable[[], T], *, is_check: bool = False) -> T:
+    async def blocking[T](self, work: Callable[[], T], *, is_check: bool = False) -> T:
         """Run a function in a thread."""
         limiter = self._limiters[is_check]
         try:

@@ -3,7 +3,7 @@ move replicas, inside a simulation."""
 
 from collections.abc import Awaitable, Callable
 from random import Random
-from typing import Final, TypeVar
+from typing import Final
 
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.mistakes import until
@@ -22,7 +22,6 @@ from partitions.testing.command import Killed, SimCommand
 from partitions.testing.copies import SETTLE_US, Violation, settle
 from partitions.testing.network import US
 
-T = TypeVar("T")
 _FAILURES: Final = (
     ClientError,
     CopyError,

@@ -2,13 +2,11 @@
 `Pipeline`, which tracks the metadata as it will be once all proposed records are committed."""
 
 from collections.abc import Callable
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from metadata.cluster.decisions.validation import validated
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import Record
-
-T = TypeVar("T")
 
 
 class Decision[T](NamedTuple):
@@ -52,7 +50,7 @@ class Pipeline:
         `image`. Call this when the broker becomes the controller."""
         self._image = image
 
-    def proposed(self, decision: Decision[T], propose: Callable[[bytes], object] = len) -> T:
+    def proposed[T](self, decision: Decision[T], propose: Callable[[bytes], object] = len) -> T:
         """Validate a decision's records, pass their entry to `propose`, and apply them to `image`.
 
         Return the decision's result. After an exception, such as MetadataError, nothing has

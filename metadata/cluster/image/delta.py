@@ -2,13 +2,11 @@
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from metadata.cluster.image.state import BrokerImage, MetadataImage, Partition, Topic
 from metadata.cluster.records import ConfigResource
 from raftlog.types import LogPosition
-
-T = TypeVar("T")
 
 
 class ValueChange[T](NamedTuple):

@@ -4,7 +4,7 @@ new image. The two images share every map that the entry does not change."""
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from sys import intern
-from typing import Any, Generic
+from typing import Any
 
 from metadata.cluster import records as r
 from metadata.cluster.errors import ImageError
@@ -12,12 +12,10 @@ from metadata.cluster.image.delta import ImageDelta, Touched, compare
 from metadata.cluster.image.state import (
     BrokerImage,
     Cluster,
-    K,
     MetadataImage,
     Partition,
     PartitionRef,
     Topic,
-    V,
 )
 from raftlog.types import LogPosition
 
@@ -43,7 +41,7 @@ def apply_records(
     return after, compare(image, after, draft.touched())
 
 
-class _DraftMap(Generic[K, V]):
+class _DraftMap[K, V]:
     """A copy-on-write mapping, which copies its base at the first change."""
 
     __slots__ = ("_base", "_copy", "touched")
@@ -353,7 +351,7 @@ class _Draft:
     def quota_set(self, record: r.QuotaSet) -> None:
         self._set_counted(self._quotas, (record.entity, record.key), record.value)
 
-    def _set_counted(self, values: _DraftMap[K, V], key: K, value: V | None) -> None:
+    def _set_counted[K, V](self, values: _DraftMap[K, V], key: K, value: V | None) -> None:
         before = values.get(key)
         self._users_bytes -= 0 if before is None else _bytes_in((key, before))
         self._users_bytes += 0 if value is None else _bytes_in((key, value))
@@ -376,7 +374,7 @@ def _bytes_in(value: object) -> int:
     return len(value) if isinstance(value, bytes) else 0
 
 
-def _set(values: _DraftMap[K, V], key: K, value: V | None) -> None:
+def _set[K, V](values: _DraftMap[K, V], key: K, value: V | None) -> None:
     if value is None:
         values.remove(key)
     else:

@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from types import MappingProxyType
-from typing import TypeVar
 
 from metadata.cluster.acls import Acl
 from metadata.cluster.records import (
@@ -19,9 +18,6 @@ from metadata.cluster.records import (
 )
 from metadata.cluster.settings.internal_topics import COMPACTED_TOPICS
 from raftlog.types import ZERO_POSITION, LogPosition, ReplicaId
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ answers NOT_CONTROLLER and does nothing.
 from collections import deque
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from metadata.cluster import decisions as decide
 from metadata.cluster.acls import Acl
@@ -74,7 +74,6 @@ from raftlog.time_slices import call_after_sockets
 from raftlog.types import TERM_JUMP, ReplicaId, Role
 
 log = get_logger()
-Result = TypeVar("Result")
 _ItemResult = Mapping[str, Any] | RpcAnswer
 """An item's values for the response, or its error."""
 
@@ -543,7 +542,7 @@ class Controller:
 
         self._each(arguments["items"], on_answer, partial(self._run_item, alter))
 
-    async def _decide_settings(
+    async def _decide_settings[Result](
         self,
         given: Mapping[str, str | None],
         validate_only: bool,
@@ -570,7 +569,7 @@ class Controller:
                     return _DEPOSED
         return await self._decide(lambda image: decision(image, validate_only))
 
-    def _decide(
+    def _decide[Result](
         self, decision: Callable[[MetadataImage], decide.Decision[Result]]
     ) -> Call[Result | RpcAnswer]:
         return Call(lambda done: self._deciding.decide(decision, done, done))

@@ -16,7 +16,7 @@ decision writes them to the log.
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from metadata.cluster.codec import OPERATION_FIELDS
 from metadata.cluster.decisions import Decision
@@ -29,8 +29,6 @@ from metadata.rpc import ITEMS_MAX, OnAnswer, Rpc
 from raftlog.cbor_schema import Int, Items, Struct, tuple_of
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
-
-T = TypeVar("T")
 
 NOTICE = "wishes"
 _OPERATIONS = Items(Struct(WishSet, OPERATION_FIELDS), ITEMS_MAX)
@@ -78,7 +76,7 @@ class PendingOperations:
             self._unlogged = {}
         return replace(image, wishes={**self._unlogged, **image.wishes})
 
-    def decide(
+    def decide[T](
         self,
         decide_on: Callable[[MetadataImage], Decision[T]],
         done: Callable[[T], None],
@@ -93,7 +91,7 @@ class PendingOperations:
         """
         self._proposals.decide(partial(self._decision, decide_on), done, failed)
 
-    def _decision(
+    def _decision[T](
         self, decide_on: Callable[[MetadataImage], Decision[T]], logged: MetadataImage
     ) -> Decision[T]:
         records, result = decide_on(self.image)

@@ -17,7 +17,6 @@ only after the first is committed.
 
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar
 
 from metadata.cluster.decisions import Decision, Pipeline
 from metadata.cluster.errors import MetadataError
@@ -30,7 +29,6 @@ from raftlog.errors import GroupOffline, NotLeader, Overloaded
 from raftlog.seams import Reactor
 from raftlog.types import EntryKind
 
-T = TypeVar("T")
 _Told = Callable[[Outcome], None]
 
 
@@ -55,7 +53,7 @@ class Proposals:
         self._pipeline.start(self._app.image)
         self._under_way = None
 
-    def decide(
+    def decide[T](
         self,
         decide_on: Callable[[MetadataImage], Decision[T]],
         done: Callable[[T], None],
@@ -92,7 +90,9 @@ class Proposals:
         else:
             self._when_certain(tell, failed)
 
-    def _propose(self, decision: Decision[T], done: Callable[[T], None], failed: OnAnswer) -> None:
+    def _propose[T](
+        self, decision: Decision[T], done: Callable[[T], None], failed: OnAnswer
+    ) -> None:
         waiting: list[_Told] = []
 
         def settled(outcome: Outcome) -> None:

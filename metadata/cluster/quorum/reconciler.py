@@ -9,7 +9,7 @@ reports, so the next controller simply continues.
 from collections.abc import Callable, Mapping
 from functools import partial
 from itertools import islice
-from typing import Any, TypeVar
+from typing import Any
 
 from metadata.cluster.decisions import Decision
 from metadata.cluster.decisions.balance import TopicAndPartition
@@ -40,7 +40,6 @@ from raftlog.types import ReplicaId
 
 log = get_logger()
 
-T = TypeVar("T")
 
 LOOK_US = 1_000_000
 """Disks are polled at this interval, and unfinished work is planned again if nothing changes."""
@@ -261,7 +260,7 @@ class Reconciler:
             or any(each.former for topic in image.topics.values() for each in topic.partitions)
         )
 
-    async def _decide(self, decide_on: Callable[[MetadataImage], Decision[T]]) -> T | None:
+    async def _decide[T](self, decide_on: Callable[[MetadataImage], Decision[T]]) -> T | None:
         """Return the result when the decision is final, or None if it was refused."""
         decide = self._controller.pending_operations.decide
         result = await Call[T | RpcAnswer](lambda done: decide(decide_on, done, done))

@@ -6,9 +6,6 @@ All this is only in memory, so a new controller starts without it.
 
 from collections import Counter, deque
 from collections.abc import Hashable, Iterable, Mapping
-from typing import Generic, TypeVar
-
-K = TypeVar("K", bound=Hashable)
 
 STALLED_US = 120_000_000
 """The copies to a broker count as stalled after this long without progress."""

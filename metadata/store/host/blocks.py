@@ -7,14 +7,11 @@ event loop than the program's. Those that hold a lease also watch their `Stateme
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from functools import wraps
-from typing import Any, NoReturn, ParamSpec, TypeVar, cast
+from typing import Any, NoReturn, cast
 
 import trio
 
 from metadata.store.host.statements import NotedExit, Statement
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class _SingleUse:

@@ -7,12 +7,8 @@ thread would wait for it for ever. A reentrant lock knows its owner, so it can b
 
 from _thread import RLock
 from collections.abc import Callable
-from typing import TypeVar, TypeVarTuple
 
 import trio
-
-T = TypeVar("T")
-Arguments = TypeVarTuple("Arguments")
 
 
 def call_locked[*Arguments, T](

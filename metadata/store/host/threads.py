@@ -7,7 +7,7 @@ import threading
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AbstractAsyncContextManager, contextmanager, nullcontext
 from copy import copy
-from typing import Any, Concatenate, Final, ParamSpec, TypeVar
+from typing import Any, Concatenate, Final
 
 import trio
 
@@ -24,8 +24,6 @@ from metadata.store.host.store import Store
 from metadata.store.values import Event
 from raftlog.host import poller
 
-T = TypeVar("T")
-P = ParamSpec("P")
 Opener = Callable[[], AbstractAsyncContextManager[Store]]
 LEAVE_S: Final = 1.0
 """A holder that has lost its lease gets this long to leave its `with` block before the lease is
@@ -35,7 +33,7 @@ SWEEP_S: Final = 0.25
 below the shortest lease."""
 
 
-class ThreadWork(SignalSafeFuture[T]):
+class ThreadWork[T](SignalSafeFuture[T]):
     """The result of a task in the store's thread. `StoreThread.abandon` cancels the task."""
 
     def __init__(self) -> None:
@@ -167,7 +165,7 @@ class StoreThread:
         own.__cause__ = failure.__cause__
         return own
 
-    def call(
+    def call[**P, T](
         self,
         method: Callable[Concatenate[Store, P], Awaitable[T]],
         *arguments: P.args,
@@ -178,7 +176,7 @@ class StoreThread:
         own: Callable[P, Awaitable[T]] = getattr(self.store, method.__name__)
         return self.start(lambda: own(*arguments, **options))
 
-    def start(
+    def start[T](
         self, work: Callable[[], Awaitable[T]], nursery: trio.Nursery | None = None
     ) -> ThreadWork[T]:
         """Run `work` in the store's event loop, and return its future.

@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from math import inf
 from queue import SimpleQueue
-from typing import TYPE_CHECKING, Generic, Self, TypeVar
+from typing import TYPE_CHECKING, Self
 
 import trio
 
@@ -22,8 +22,6 @@ from metadata.store.host.futures import wait_for_item
 
 if TYPE_CHECKING:
     import asyncio
-
-T = TypeVar("T")
 
 
 class Waiters:

@@ -1,11 +1,9 @@
 """The dict that `View.copy` returns."""
 
 from collections.abc import ItemsView, Iterator, KeysView
-from typing import Any, Self, TypeVar, overload
+from typing import Any, Self, overload
 
 from metadata.store.values import Key
-
-T = TypeVar("T")
 
 
 def _stored(key: Any) -> Any:
@@ -53,14 +51,14 @@ class ViewCopy(dict[Any, bytes]):
     @overload
     def get(self, key: Key, default: None = None, /) -> bytes | None: ...
     @overload
-    def get(self, key: Key, default: T, /) -> bytes | T: ...
+    def get[T](self, key: Key, default: T, /) -> bytes | T: ...
     def get(self, key: Key, default: object = None, /) -> object:
         return super().get(_stored(key), default)
 
     @overload
     def pop(self, key: Key, /) -> bytes: ...
     @overload
-    def pop(self, key: Key, default: T, /) -> bytes | T: ...
+    def pop[T](self, key: Key, default: T, /) -> bytes | T: ...
     def pop(self, key: Key, /, *default: object) -> object:
         return super().pop(_stored(key), *default)
 

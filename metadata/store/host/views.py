@@ -17,7 +17,7 @@ from collections.abc import (
 )
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from copy import copy
-from typing import Any, Final, NoReturn, Protocol, TypeVar, overload
+from typing import Any, Final, NoReturn, Protocol, overload
 
 import trio
 
@@ -32,8 +32,6 @@ from metadata.store.state.rows import KEY, VALUE, VERSION, Row
 from metadata.store.values import Key, as_bytes
 from metadata.store.watchers import Changes
 
-T = TypeVar("T")
-V = TypeVar("V", bound="View")
 CONFIRMATIONS: Final = 4
 """A view confirms that it is current this many times per `max_age`, so that an election does not
 make it stale."""
@@ -111,7 +109,7 @@ class View(Mapping[Any, bytes]):
     @overload
     def get(self, key: Key, default: None = None) -> bytes | None: ...
     @overload
-    def get(self, key: Key, default: T) -> bytes | T: ...
+    def get[T](self, key: Key, default: T) -> bytes | T: ...
     def get(self, key: Key, default: object = None) -> object:
         stored = as_bytes(key)
         return call_locked(self._lock, lambda: self._values.get(stored, default))

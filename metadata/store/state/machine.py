@@ -13,7 +13,7 @@ An entry with a number in place of the list makes the store jump to that revisio
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, islice
 from struct import Struct
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from metadata.store import errors
 from metadata.store.auth.changes import (
@@ -92,7 +92,6 @@ _FOUR, _FIVE = b"\x84", b"\x85"
 _ARRAY: Final = 0x9A
 """The first byte of a CBOR list whose length follows in four bytes."""
 
-Item = TypeVar("Item")
 Answer = Sequence[Any]
 """The answer to a write is `[revision, error or None, value]`."""
 OnAnswer = Callable[[int, int, Answer], None]

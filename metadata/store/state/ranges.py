@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Generator, Iterable, Iterator
 from heapq import merge
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from metadata.store.operations import Range
 from metadata.store.state.index import Batch
@@ -15,8 +15,7 @@ from raftlog.time_slices import slices
 SORTED_ROWS: Final = 2048
 """Sorted in one step. The sorted runs are merged afterwards."""
 
-T = TypeVar("T")
-Steps = Generator[None, None, T]
+type Steps[T] = Generator[None, None, T]
 """Work that yields between its steps, and returns its result."""
 
 

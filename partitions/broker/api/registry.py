@@ -11,7 +11,7 @@ Our own requests are listed in the same families. ApiVersions shows them only to
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from types import MethodType
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from partitions.broker.api.admin import (
     alter_configs,
@@ -62,7 +62,7 @@ from partitions.broker.api.discovery import (
 from partitions.broker.api.discovery.services import DiscoveryServices
 from partitions.broker.api.framework.byte_budget import ByteBudget
 from partitions.broker.api.framework.client_traffic import ClientTraffic
-from partitions.broker.api.framework.context import Answer, R, RequestContext
+from partitions.broker.api.framework.context import Answer, RequestContext
 from partitions.broker.api.request_log import RequestLog
 from partitions.broker.api.security import acls, authentication, credentials, quotas
 from partitions.broker.api.security import delegation_tokens as tokens
@@ -87,8 +87,6 @@ from raftlog.engine.pacing.write_back import WriteBacklog
 from raftlog.seams import Reactor
 from raftlog.timeouts import Timeouts
 
-S = TypeVar("S")
-Q = TypeVar("Q", bound=wire.Request[wire.Response])
 Handler = Callable[[RequestContext, Any], Answer[Any]]
 """A handler bound to its services. The types of its request and response depend on the API."""
 
@@ -129,7 +127,7 @@ def _refuse(
     return make(error_code=error.code.value)
 
 
-def _api[S, Q: wire.Request[wire.Response]](
+def _api[S, Q: wire.Request[wire.Response], R](
     key: ApiKey,
     first: int,
     last: int,

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from metadata.cluster.decisions.configs import GROUPS_MAX
 from metadata.cluster.image import MetadataImage
@@ -21,7 +21,6 @@ from partitions.broker.coordinators.groups.share.leader import GroupRules
 from partitions.broker.coordinators.groups.share.share_partition import ShareLimits
 from partitions.protocol.redelivery_backoff import RedeliveryBackoff
 
-Made = TypeVar("Made")
 Value = Callable[[str], Any]
 """Returns the effective value of a group's setting, given its name."""
 

@@ -4,7 +4,7 @@ the right one."""
 from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.settings.tiering import URL
@@ -27,7 +27,6 @@ from partitions.object_stores.seam import (
 )
 from raftlog.seams import Reactor
 
-T = TypeVar("T")
 MARKER_US: Final = 60_000_000
 """The broker confirms that a bucket is the cluster's by finding a marker object in it. It trusts
 that result for this long, unless another object turns out to be missing."""
@@ -170,7 +169,7 @@ class ClusterObjectStore:
         if (store := self._present(done)) is not None:
             store.folders(folder, done)
 
-    def _sure(
+    def _sure[T](
         self, done: Callable[[T | ObjectStoreError], None]
     ) -> Callable[[T | ObjectStoreError], None]:
         def answered(result: T | ObjectStoreError) -> None:

@@ -2,15 +2,13 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
-from typing import Generic, TypeVar
 
 from raftlog.metrics.exposition import MetricRows, Row, Value, one
 from raftlog.metrics.metric import Metric, MetricKind, Section
 
-S = TypeVar("S")
 Labels = tuple[str, ...]
-ReadValue = Callable[[S], Value]
-ReadRows = Callable[[S], Iterable[Row]]
+type ReadValue[S] = Callable[[S], Value]
+type ReadRows[S] = Callable[[S], Iterable[Row]]
 
 
 class MetricSection[S](Section):

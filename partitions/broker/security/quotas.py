@@ -9,7 +9,7 @@ Nothing here reads a clock: times come in as arguments.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from metadata.cluster.decisions.quotas import (
     CONNECTION_CREATION_RATE,
@@ -22,7 +22,6 @@ from metadata.cluster.decisions.quotas import (
 from metadata.cluster.records import QuotaEntity
 from partitions.protocol.wire import ApiKey
 
-K = TypeVar("K")
 Quotas = Mapping[tuple[QuotaEntity, str], str]
 """Limits by (entity, name of the quota), as in `MetadataImage.quotas`."""
 

@@ -7,14 +7,12 @@ folder's end. The first turn is at a random segment, so that all get theirs alth
 
 from collections.abc import Callable
 from random import Random
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from partitions.broker.storage.remote.segments import RemoteList
 
 RECENT_SEGMENTS: Final = 16
 """At least this many of the newest segments are in every listing."""
-
-P = TypeVar("P", int, str)
 
 
 class Turns[P: (int, str)]:

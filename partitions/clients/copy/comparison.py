@@ -8,7 +8,7 @@ matched by name, because copies have ids of their own.
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from enum import StrEnum
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from metadata.cluster.settings import topic_definition
 from partitions.clients.copy import entries, refusals
@@ -288,8 +288,8 @@ def _group(
 
 def _entries(
     subject: CopySubject,
-    wanted: Mapping[str, ClusterEntry[object]],
-    present: Mapping[str, ClusterEntry[object]],
+    wanted: Mapping[str, ClusterEntry[Any]],
+    present: Mapping[str, ClusterEntry[Any]],
     made: Made,
     kept: Mapping[str, str],
     refused: Refusals,
@@ -321,14 +321,14 @@ def _entries(
             )
 
 
-def _refusal_of(subject: CopySubject, entry: ClusterEntry[object], refused: Refusals) -> str | None:
+def _refusal_of(subject: CopySubject, entry: ClusterEntry[Any], refused: Refusals) -> str | None:
     return refusals.first(refused, refusals.of_entry(entry), refusals.WHOLE.get(subject, ""))
 
 
 def _surplus(
     subject: CopySubject,
     wanted: Collection[str],
-    present: Mapping[str, ClusterEntry[object]],
+    present: Mapping[str, ClusterEntry[Any]],
     made: Made,
     kept: Mapping[str, str],
     refused: Refusals,

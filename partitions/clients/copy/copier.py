@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from itertools import count
 from math import inf
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -35,8 +35,6 @@ from partitions.clients.copy.pace import CopyPace
 from partitions.clients.copy.phases import Phase
 from partitions.clients.kafka import ClientError, Network
 from raftlog.thresholds import threshold
-
-T = TypeVar("T")
 
 READ_BYTES = threshold(8 * 1024 * 1024, tiny=(2000,))
 """The copier reads at most this many bytes from the source at once. It runs two pipelines, each for
@@ -585,7 +583,7 @@ class Copier:
             if is_served and is_written and task.start <= task.reading.offset:
                 self._postponed[partition] = tasks.pop(partition)
 
-    async def _both(self, one: Awaitable[T], other: Awaitable[Any]) -> tuple[T, Any]:
+    async def _both[T](self, one: Awaitable[T], other: Awaitable[Any]) -> tuple[T, Any]:
         async def caught(work: Awaitable[Any]) -> Any:
             try:
                 return await work

@@ -6,7 +6,7 @@ Mirrors store the entries' keys and values in their journals, so the format must
 
 from collections.abc import Collection, Iterable, Mapping
 from hashlib import sha256
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from msgspec import json
 
@@ -19,8 +19,6 @@ from partitions.clients.copy.model import (
     Quota,
 )
 
-T_co = TypeVar("T_co", covariant=True)
-
 EVERYBODY: Final = f"User:{WILDCARD}"
 _RESOURCES: Final = {each.value: each.name.lower() for each in AclResourceType}
 _OPERATIONS: Final = {each.value: each.name for each in AclOperation}
@@ -28,7 +26,7 @@ _ALLOW: Final = 3
 _PREFIXED: Final = 4
 
 
-class ClusterEntry[T_co](NamedTuple):
+class ClusterEntry[T](NamedTuple):
     """One setting, ACL, quota or SCRAM credential of a cluster, in a form that can be compared."""
 
     name: str
@@ -37,7 +35,7 @@ class ClusterEntry[T_co](NamedTuple):
     value: str
     """The value that is compared between the source and the target cluster. For a SCRAM credential
     it is a digest, from which no password can be guessed without the salt."""
-    thing: T_co
+    thing: T
 
 
 def _key(*parts: object) -> str:
@@ -101,7 +99,7 @@ def of_users(users: Iterable[CopiedUser]) -> dict[str, ClusterEntry[CopiedUser]]
 
 def of_description(
     description: ClusterDescription,
-) -> dict[CopySubject, Mapping[str, ClusterEntry[object]]]:
+) -> dict[CopySubject, Mapping[str, ClusterEntry[Any]]]:
     """Return a cluster's settings, users, quotas and ACLs in one comparable form, grouped by their
     kind and then by a unique key."""
     return {
@@ -120,9 +118,7 @@ Made = Mapping[str, Collection[str]]
 in the target cluster. The mirror records them in its journal topic before it writes them."""
 
 
-def foreign[T_co](
-    present: Mapping[str, ClusterEntry[T_co]], made: Made
-) -> dict[str, ClusterEntry[T_co]]:
+def foreign[T](present: Mapping[str, ClusterEntry[T]], made: Made) -> dict[str, ClusterEntry[T]]:
     """Return, by name, the target cluster's settings, ACLs, quotas or users whose value no mirror
     has written, and which must therefore not be overwritten.
 
@@ -151,7 +147,7 @@ def change_text(is_in_source: bool, is_present: bool) -> str:
     return "has changed in the source" if is_in_source else "is revoked in the source"
 
 
-def kept_text(kept: ClusterEntry[object], wanted: ClusterEntry[object]) -> str:
+def kept_text(kept: ClusterEntry[Any], wanted: ClusterEntry[Any]) -> str:
     """Return the message that a setting, quota or user keeps the value that it already has in the
     target cluster (`kept`), although the source has another (`wanted`)."""
     if isinstance(kept.thing, CopiedUser):

@@ -8,7 +8,7 @@ of such a topic.
 
 from bisect import bisect_left
 from collections.abc import Collection, Iterable, Mapping
-from typing import Final
+from typing import Any, Final
 
 from metadata.cluster.acls import WILDCARD, AclPermission, AclResourceType, PatternType
 from partitions.clients.copy import entries
@@ -53,8 +53,8 @@ class InUse:
     def kept(
         self,
         subject: CopySubject,
-        source: Mapping[str, ClusterEntry[object]],
-        present: Mapping[str, ClusterEntry[object]],
+        source: Mapping[str, ClusterEntry[Any]],
+        present: Mapping[str, ClusterEntry[Any]],
         made: Made,
     ) -> dict[str, str]:
         """Find the settings, ACLs, quotas or users that differ from the source, but that a mirror

@@ -4,15 +4,13 @@ are also stored in backups, as JSON."""
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping
 from enum import StrEnum
 from fnmatch import fnmatchcase
-from typing import Final, NamedTuple, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol
 
 from msgspec import Struct, field
 
 from metadata.cluster.settings.delays import DELAY_TARGET
 from partitions.clients.kafka.cluster import QUORUM_TOPIC
 from partitions.protocol.internal_topics import CONSUMER_OFFSETS
-
-T = TypeVar("T")
 
 SCHEMAS: Final = "_schemas"
 """The default name of the schema registry's topic. `ClusterDescription.registry` has the actual

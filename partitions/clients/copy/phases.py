@@ -2,14 +2,10 @@
 the items of one step concurrently."""
 
 from collections.abc import Awaitable, Callable, Collection
-from typing import TypeVar
 
 from partitions.clients.copy.model import CopyError
 from partitions.clients.kafka import Client, ClientError
 from partitions.clients.kafka.pipeline import IN_FLIGHT_MAX
-
-K = TypeVar("K")
-T = TypeVar("T")
 
 
 class Phase:

@@ -4,7 +4,7 @@ The names are the subjects of the findings, and keys of a mirror's journal.
 """
 
 from collections.abc import Mapping
-from typing import Final
+from typing import Any, Final
 
 from partitions.clients.copy.entries import ClusterEntry
 from partitions.clients.copy.model import CopySubject
@@ -41,7 +41,7 @@ def of_offset(group: str, topic: str, partition: int) -> str:
     return f"the offset of group {group} in {topic}-{partition}"
 
 
-def of_entry(entry: ClusterEntry[object]) -> str:
+def of_entry(entry: ClusterEntry[Any]) -> str:
     """Return the name for a setting, ACL, quota or user. All settings of a group share one, because
     they depend on each other."""
     match entry.thing:

@@ -3,16 +3,14 @@
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import Final, TypeVar
+from typing import Final
 
 from partitions.clients.kafka.client import Client
 from partitions.clients.kafka.errors import UNDECIDED, ClientError
 from partitions.protocol.errors import ErrorCode
 from raftlog.addresses import Address
 
-K = TypeVar("K")
-T = TypeVar("T")
-Ask = Callable[[list[K]], Awaitable[Mapping[K, T | ClientError]]]
+type Ask[K, T] = Callable[[list[K]], Awaitable[Mapping[K, T | ClientError]]]
 """An Ask function sends one request for these entries, once, and returns a result for each."""
 
 ENTRIES_MAX: Final = 500

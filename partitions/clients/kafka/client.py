@@ -9,7 +9,7 @@ from contextlib import ExitStack, suppress
 from copy import copy
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from partitions.clients.kafka.errors import UNDECIDED, ClientError, FailureStage, message_of
 from partitions.clients.kafka.network import ClientConnection, Network
@@ -33,11 +33,7 @@ from partitions.protocol.wire import ApiKey
 from partitions.protocol.wire.apikeys import OWN_SOFTWARE
 from raftlog.addresses import NO_ADDRESS, Address
 
-K = TypeVar("K")
-T = TypeVar("T")
-R = TypeVar("R", bound=wire.Response)
-D = TypeVar("D", LeaderDestination, CoordinatorDestination)
-Batched = Callable[[Address, list[K]], Coroutine[Any, Any, Mapping[K, T | ClientError]]]
+type Batched[K, T] = Callable[[Address, list[K]], Coroutine[Any, Any, Mapping[K, T | ClientError]]]
 """A Batched function sends one request for several items to a broker, and returns a result for
 each."""
 Version = int | range | None
@@ -134,7 +130,7 @@ class Client:
 
     # --- requests
 
-    async def request(
+    async def request[R: wire.Response](
         self,
         to: Destination,
         request: wire.Request[R],
@@ -167,7 +163,7 @@ class Client:
 
         return await self.retrying(attempt, idempotent=idempotent)
 
-    async def send(
+    async def send[R: wire.Response](
         self,
         to: Destination,
         request: wire.Request[R],
@@ -180,7 +176,9 @@ class Client:
         """Send a request once, without retries. The response may contain error codes."""
         return (await self._send(to, request, version, timeout_s, wait_s, idempotent))[1]
 
-    async def retrying(self, attempt: Callable[[], Awaitable[T]], *, idempotent: bool = False) -> T:
+    async def retrying[T](
+        self, attempt: Callable[[], Awaitable[T]], *, idempotent: bool = False
+    ) -> T:
         """Call `attempt` until it succeeds or the retry policy gives up, and then raise its last
         error.
 
@@ -215,7 +213,7 @@ class Client:
         has_cluster = self._has_connected or retry.wait_for_cluster
         return retry.timeout_s > 0 and has_cluster and error.code in retry.codes
 
-    async def _send(
+    async def _send[R: wire.Response](
         self,
         to: Destination,
         request: wire.Request[R],
@@ -252,7 +250,7 @@ class Client:
             self._brokers_forward = False
         return address, response
 
-    async def _with_any(
+    async def _with_any[T](
         self, addresses: Sequence[Address], exchange: Callable[[Address], Awaitable[T]]
     ) -> tuple[Address, T]:
         """Call `exchange` with one address after the other, and return the first address that
@@ -274,7 +272,7 @@ class Client:
                     break
         raise ClientError.of_all(causes)
 
-    async def _with_chosen(
+    async def _with_chosen[T](
         self, choose: Callable[[], Awaitable[Address]], exchange: Callable[[Address], Awaitable[T]]
     ) -> tuple[Address, T]:
         """Call `exchange` with the chosen broker, and return its address with the result.
@@ -298,7 +296,7 @@ class Client:
 
     # --- one broker
 
-    async def _exchange(
+    async def _exchange[R: wire.Response](
         self,
         request: wire.Request[R],
         version: Version,
@@ -402,7 +400,7 @@ class Client:
 
     # --- several requests at once
 
-    async def gather(
+    async def gather[K, T](
         self,
         works: Mapping[K, Coroutine[Any, Any, T]],
         *,
@@ -441,7 +439,7 @@ class Client:
                     waiting.popleft()[1].close()
         return {key: done[key] for key in works if key in done}
 
-    async def per_leader(
+    async def per_leader[T](
         self, partitions: Iterable[TopicPartition], work: Batched[TopicPartition, T]
     ) -> dict[TopicPartition, T | ClientError]:
         """Call `work` concurrently for each leader, with that leader's partitions.
@@ -452,7 +450,7 @@ class Client:
         routes = {partition: LeaderDestination(*partition) for partition in partitions}
         return await self._per_broker(routes, self._leaders, work)
 
-    async def per_coordinator(
+    async def per_coordinator[T](
         self, groups: Iterable[str], work: Batched[str, T]
     ) -> dict[str, T | ClientError]:
         """Call `work` concurrently for each coordinator, with that coordinator's groups.
@@ -462,7 +460,7 @@ class Client:
         routes = {group: CoordinatorDestination(group) for group in groups}
         return await self._per_broker(routes, self._coordinators, work)
 
-    async def _per_broker(
+    async def _per_broker[K, D: (LeaderDestination, CoordinatorDestination), T](
         self,
         routes: Mapping[K, D],
         look_up: Callable[[list[D]], Awaitable[list[RoutedBroker | ClientError]]],

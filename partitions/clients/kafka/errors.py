@@ -3,14 +3,11 @@
 from collections.abc import Awaitable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum
-from typing import Final, TypeVar
+from typing import Final
 
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from raftlog.addresses import Address
-
-K = TypeVar("K")
-T = TypeVar("T")
 
 UNDECIDED: Final = frozenset(
     [

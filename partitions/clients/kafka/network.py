@@ -1,13 +1,10 @@
 """The interfaces through which the client gets connections, time and concurrency."""
 
 from collections.abc import Awaitable, Coroutine, Sequence
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from partitions.protocol import wire
 from raftlog.addresses import Address
-
-T = TypeVar("T")
-R = TypeVar("R", bound=wire.Response)
 
 
 class ClientConnection(Protocol):
@@ -28,7 +25,7 @@ class ClientConnection(Protocol):
     async def open(self, timeout_s: float) -> None:
         """Connect, set up TLS and authenticate, unless the connection is open already."""
 
-    def request(
+    def request[R: wire.Response](
         self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False
     ) -> Awaitable[R]:
         """Send a request in this API version, and return the response, with its error codes.
@@ -59,6 +56,6 @@ class Network(Protocol):
     async def sleep(self, seconds: float) -> None:
         """Wait for this many seconds of the network's clock."""
 
-    async def gather(self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
+    async def gather[T](self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
         """Run coroutines concurrently, and return their results in order, or raise one's
         exception."""

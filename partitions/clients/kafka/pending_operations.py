@@ -3,7 +3,7 @@ itself, such as decommissioning or replacing a broker."""
 
 from collections.abc import Sequence
 
-from partitions.clients.kafka.client import Client, R
+from partitions.clients.kafka.client import Client
 from partitions.clients.kafka.cluster import describe_quorum
 from partitions.clients.kafka.errors import ClientError
 from partitions.clients.kafka.routing import CONTROLLER
@@ -38,7 +38,9 @@ async def listed(client: Client) -> Sequence[wire.list_wishes.PendingOperation]:
     return (await _request(client, wire.list_wishes.ListWishesRequest())).pending_operations
 
 
-async def _request(client: Client, body: wire.Request[R], *, idempotent: bool = False) -> R:
+async def _request[R: wire.Response](
+    client: Client, body: wire.Request[R], *, idempotent: bool = False
+) -> R:
     """Send a request to the controller, normally through any broker. If that broker's release is
     too old to forward the request, look up the controller and send it there directly."""
     try:

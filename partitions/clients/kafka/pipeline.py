@@ -18,12 +18,10 @@ import math
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from partitions.protocol import wire
 from raftlog.types import Buffer
-
-R = TypeVar("R", bound=wire.Response)
 
 IN_FLIGHT_MAX: Final = 100
 IN_FLIGHT_BYTES_MAX: Final = 1024 * 1024

@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from partitions.clients.kafka import Address, ClientConnection, ClientError, FailureStage
 from partitions.clients.kafka.dialing import dial, left_s, resolve
@@ -22,9 +22,6 @@ from partitions.clients.kafka.pipeline import LOGIN_APIS, NotSent, PipelinedCall
 from partitions.clients.kafka.retry import READS
 from partitions.clients.kafka.security import Authenticator, Security
 from partitions.protocol import wire
-
-T = TypeVar("T")
-R = TypeVar("R", bound=wire.Response)
 
 READ_BYTES: Final = 1 << 18
 LIFETIME_USED: Final = 0.85
@@ -118,7 +115,7 @@ class SocketConnection(ClientConnection):
         """Wait at most `left_s` until the socket is readable, or with `writes` also writable."""
 
     @abstractmethod
-    async def _blocking(self, call: Callable[[], T]) -> T:
+    async def _blocking[T](self, call: Callable[[], T]) -> T:
         """Call a function that may block."""
 
     async def _let_others_run(self) -> None:
@@ -160,7 +157,7 @@ class SocketConnection(ClientConnection):
 
     # --- requests
 
-    async def request(
+    async def request[R: wire.Response](
         self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False
     ) -> R:
         """Send a request when the pipeline allows it, and return the response."""
@@ -337,7 +334,7 @@ class SocketConnection(ClientConnection):
         # If the cause lasts, a new connection finds it.
         return ClientError(error.reason, FailureStage.UNREACHABLE)
 
-    async def _request_of_login(
+    async def _request_of_login[R: wire.Response](
         self, request: wire.Request[R], version: int, timeout_s: float
     ) -> R:
         call: PipelinedCall[Any] = PipelinedCall(request, version, timeout_s, True, lambda: None)

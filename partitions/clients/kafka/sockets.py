@@ -11,14 +11,11 @@ from collections import deque
 from collections.abc import Callable, Coroutine, Sequence
 from contextlib import suppress
 from queue import SimpleQueue
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from partitions.clients.kafka import Address, ClientConnection
 from partitions.clients.kafka.socket_base import Signal, SocketConnection, SocketNetwork
 from partitions.protocol import wire
-
-T = TypeVar("T")
-R = TypeVar("R", bound=wire.Response)
 
 THREADS_MAX: Final = 32
 _POLL_MAX_S: Final = 86_400
@@ -48,7 +45,7 @@ class Sockets(SocketNetwork):
         """Block the calling thread for this many seconds."""
         time.sleep(seconds)  # noqa: ASYNC251
 
-    async def gather(self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
+    async def gather[T](self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
         """Run coroutines in threads, and return their results in order, or raise the first
         exception.
 
@@ -118,7 +115,7 @@ class _Connection(SocketConnection):
         poll.register(opened, select.POLLIN | select.POLLOUT if writes else select.POLLIN)
         poll.poll(min(left_s, _POLL_MAX_S) * 1000)
 
-    async def _blocking(self, call: Callable[[], T]) -> T:
+    async def _blocking[T](self, call: Callable[[], T]) -> T:
         return call()
 
 
@@ -130,7 +127,7 @@ class _ReusingConnection(_Connection):
         self._buffer = memoryview(bytearray(_PREFIX_BYTES))
         self._filled = 0
 
-    async def request(
+    async def request[R: wire.Response](
         self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False
     ) -> R:
         return await super().request(request, version, timeout_s, alone=True)

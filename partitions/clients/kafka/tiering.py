@@ -1,7 +1,7 @@
 """Inspects and controls tiered storage: the object store's contents, and partitions' states."""
 
 from collections.abc import Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from partitions.clients.kafka.client import ALL_ERRORS, Client
 from partitions.clients.kafka.errors import ClientError, unless_lacking
@@ -11,12 +11,6 @@ from partitions.protocol.errors import ErrorCode
 
 WAIT_S: Final = 20.0
 """A broker waits this many seconds for the object store before it reports a timeout."""
-_R = TypeVar(
-    "_R",
-    "wire.list_stored_folders.ListStoredFoldersResponse",
-    "wire.describe_stored_topic.DescribeStoredTopicResponse",
-    "wire.take_over_object_store.TakeOverObjectStoreResponse",
-)
 
 
 async def folders(client: Client, folder: str = "") -> list[str]:
@@ -54,7 +48,7 @@ async def _from_object_store[
         "wire.describe_stored_topic.DescribeStoredTopicResponse",
         "wire.take_over_object_store.TakeOverObjectStoreResponse",
     )
-](client: Client, request: wire.Request[_R]) -> _R:
+](client: Client, request: wire.Request[R]) -> R:
     """Send a request for which the broker has to access the object store. If that access fails, the
     error is raised without a retry, because the broker has already retried."""
     response = await client.request(

@@ -2,7 +2,7 @@
 
 import socket
 from collections.abc import Callable, Coroutine, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import trio
 from trio.lowlevel import wait_readable, wait_writable
@@ -10,8 +10,6 @@ from trio.lowlevel import wait_readable, wait_writable
 from partitions.clients.kafka import Address, ClientConnection
 from partitions.clients.kafka.socket_base import Signal, SocketConnection, SocketNetwork
 from raftlog.host.threads import in_thread
-
-T = TypeVar("T")
 
 _THREADS: Final = trio.CapacityLimiter(256)
 """At most this many threads open connections to brokers at once. trio's default limit is too small,
@@ -47,7 +45,7 @@ class TrioSockets(SocketNetwork):
         """Suspend the calling task for this many seconds."""
         await trio.sleep(seconds)
 
-    async def gather(self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
+    async def gather[T](self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
         """Run coroutines concurrently, and return their results in order, or raise the first
         exception."""
         return await gather(works)
@@ -100,7 +98,7 @@ class _Connection(SocketConnection):
 
             await gather([end_when_writable(), end_when_readable()])
 
-    async def _blocking(self, call: Callable[[], T]) -> T:
+    async def _blocking[T](self, call: Callable[[], T]) -> T:
         return await in_thread(call, _THREADS)
 
     async def _let_others_run(self) -> None:

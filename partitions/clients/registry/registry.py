@@ -7,7 +7,7 @@ For any other change, call `await registry.writer.write(decide)` with a function
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final, NamedTuple, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol
 from weakref import WeakValueDictionary
 
 from partitions.clients.kafka import NO_RETRY, Client
@@ -19,8 +19,6 @@ from partitions.clients.registry.reader import Lock, RegistryReader
 from partitions.protocol.schemas import names
 from partitions.protocol.schemas.records import SchemaValue
 from partitions.protocol.schemas.state import RegistryState, StoredSchema, SubjectVersion
-
-T = TypeVar("T")
 
 TIMEOUT_S: Final = 5.0
 """Each request from the registry to a broker times out after this many seconds."""
@@ -45,7 +43,7 @@ class Host(Protocol):
     def lock(self) -> Lock:
         """Return a new async lock that admits its waiters in order."""
 
-    async def blocking(self, work: Callable[[], T], *, is_check: bool = False) -> T:
+    async def blocking[T](self, work: Callable[[], T], *, is_check: bool = False) -> T:
         """Run `work` without blocking other requests, and return its result.
 
         `is_check` marks a compatibility check, which may be slow and must not hold up other work.

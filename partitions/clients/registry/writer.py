@@ -21,7 +21,7 @@ has read it back as committed, so every other instance can read it too.
 
 from collections.abc import Callable, Sequence
 from math import inf
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from partitions.clients.kafka import (
     TRANSIENT,
@@ -39,8 +39,6 @@ from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.records import Record, build_batch
 from partitions.protocol.schemas.state import RegistryState
-
-T = TypeVar("T")
 
 PATIENCE_S: Final = 15.0
 """The registry stops trying to write a change to `_schemas` after this many seconds. The wait
@@ -119,7 +117,7 @@ class RegistryWriter:
         """
         await self._client.locate(self._home)
 
-    async def write(self, decide: Callable[[RegistryState], RegistryChange[T]]) -> T:
+    async def write[T](self, decide: Callable[[RegistryState], RegistryChange[T]]) -> T:
         """Commit the change that `decide` derives from the current state, and return its result.
 
         `decide` may be called several times, and its exceptions propagate. Raises RegistryRefusal
@@ -151,7 +149,7 @@ class RegistryWriter:
         """
         await self.write(lambda state: RegistryChange(None, repairs.due(state)))
 
-    async def _write(
+    async def _write[T](
         self, decide: Callable[[RegistryState], RegistryChange[T]], deadline_s: float
     ) -> RegistryChange[T]:
         reader = self._reader

@@ -3,14 +3,12 @@ calling thread can still be interrupted with Ctrl-C."""
 
 import threading
 from collections.abc import Callable
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from concurrent.futures import Future
 
 CHECK_S = 0.1
-
-Value = TypeVar("Value")
 
 
 def run_in_background[Value](call: Callable[[], Value], check: Callable[[], object]) -> Value:

@@ -7,7 +7,7 @@ milliseconds, and are then cached. Unused versions cost nothing.
 import struct
 from collections.abc import Callable
 from functools import cache
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from partitions.protocol.wire.decoding import compile_decoder
 from partitions.protocol.wire.encoding import compile_encoder
@@ -23,8 +23,6 @@ _HEAD = struct.Struct(">hhi").unpack_from
 _CORRELATION = struct.Struct(">i").unpack_from
 _INDEX = load_index()
 
-_M = TypeVar("_M", bound=Message)
-_R = TypeVar("_R", bound=Response)
 _Codec = Callable[..., Any]
 _request_decoders: dict[tuple[int, int], _Codec] = {}
 _response_encoders: dict[tuple[int, int], _Codec] = {}
@@ -121,7 +119,7 @@ def encode_request(
     return buffers
 
 
-def decode_response[R: Response](kind: type[_R], version: int, frame: Buffer) -> tuple[int, _R]:
+def decode_response[R: Response](kind: type[R], version: int, frame: Buffer) -> tuple[int, R]:
     """Decode a response frame, given without its size prefix, into its correlation id and body."""
     if len(frame) < 4:
         raise MalformedFrame(f"a response of {len(frame)} bytes has no correlation id")
@@ -143,9 +141,9 @@ def encode_data(message: Message, version: int) -> bytes:
     return data
 
 
-def decode_data[M: Message](kind: type[_M], version: int, buffer: Buffer) -> _M:
+def decode_data[M: Message](kind: type[M], version: int, buffer: Buffer) -> M:
     """Decode an embedded or stored struct from the start of `buffer`, or raise MalformedFrame."""
-    message: _M = _decoded(data_decoder(kind, version), buffer, kind.SCHEMA.name, version)[1]
+    message: M = _decoded(data_decoder(kind, version), buffer, kind.SCHEMA.name, version)[1]
     return message
 
 

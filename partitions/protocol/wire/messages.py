@@ -47,9 +47,10 @@ class Response(Message):
 
 
 _R_co = TypeVar("_R_co", bound=Response, covariant=True)
+"""Not in brackets: there, `RESPONSE` would make type checkers infer an invariant parameter."""
 
 
-class Request[R_co: Response](Message):
+class Request(Message, Generic[_R_co]):  # noqa: UP046
     """The outermost struct of every request derives from this class, typed by its response."""
 
     __slots__ = ()

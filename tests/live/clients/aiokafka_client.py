@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator, Coroutine, Sequence
 from contextlib import asynccontextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 import aiokafka
 from aiokafka import TopicPartition, codec
@@ -18,8 +18,6 @@ from tests.live.clients.interface import (
     Stored,
     config_names,
 )
-
-Result = TypeVar("Result")
 
 _CODECS = {
     "none": lambda: True,

@@ -5,7 +5,7 @@ import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 import confluent_kafka
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
@@ -21,8 +21,6 @@ from tests.live.clients.interface import (
     config_names,
 )
 from tests.live.waiting import wait_for
-
-Result = TypeVar("Result")
 
 NO_LEADER = (LibrdkafkaError._UNKNOWN_PARTITION, LibrdkafkaError.NOT_LEADER_FOR_PARTITION)
 """What librdkafka says of a partition that is between two leaders, where it does not try again."""

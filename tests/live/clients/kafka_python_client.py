@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 import kafka
 from kafka import codec
@@ -16,8 +16,6 @@ from tests.live.clients.interface import (
     Stored,
     config_names,
 )
-
-Result = TypeVar("Result")
 
 _CODECS: dict[str, Callable[[], bool]] = {
     "none": lambda: True,
@@ -140,7 +138,7 @@ class KafkaPythonClient:
         done = self._manage(lambda admin: admin.delete_records({place: before}))
         return int(done[place]["low_watermark"])
 
-    def _manage(self, work: Callable[[Any], Result]) -> Result:
+    def _manage[Result](self, work: Callable[[Any], Result]) -> Result:
         admin = kafka.KafkaAdminClient(bootstrap_servers=self._servers)
         with closing(admin), refusals():
             return work(admin)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import structlog
 import trio
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
 
 log = structlog.get_logger()
 
-T = TypeVar("T")
 ATTEMPT_S: Final = 900.0
 """A user has this long to log in at the provider."""
 ATTEMPTS_MAX: Final = 10_000
@@ -168,7 +167,7 @@ class SingleSignOn:
             times_s.append(now_s)
             log.warning("single sign-on has failed", reason=reason)
 
-    async def _ask(self, request: Callable[[], T]) -> T:
+    async def _ask[T](self, request: Callable[[], T]) -> T:
         with trio.move_on_after(WAIT_S):
             return await in_thread(request, self._login_threads)
         raise ProviderUnavailable(f"no response from the provider within {WAIT_S:g} s")

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from http import HTTPStatus
 from http.client import HTTPException
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, Final
 from urllib.error import HTTPError, URLError
 
 import msgspec
@@ -39,7 +39,6 @@ from partitions.broker.security.sasl.json_web_tokens import (
 )
 from partitions.protocol.urls import fetch
 
-T = TypeVar("T")
 SKEW_S: Final = 60
 """The provider's clock may differ from the console's by this much."""
 ERROR_BYTES_MAX: Final = 65_536

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import UTC, timedelta, timezone, tzinfo
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 import msgspec
@@ -15,8 +15,6 @@ from cli.servers.console.visit import Visit
 from metadata.input.dates import moment_ms
 from metadata.input.units import duration_ms
 from partitions.clients.tools.security.typed_acls import typed_name
-
-T = TypeVar("T")
 
 OFFSET_MAX: Final = 2**63 - 1
 PARTITION_MAX: Final = 2**31 - 1

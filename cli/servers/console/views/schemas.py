@@ -5,7 +5,7 @@ from collections.abc import Callable
 from functools import partial
 from http import HTTPStatus
 from textwrap import shorten
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 import trio
@@ -25,8 +25,6 @@ from partitions.clients.tools.registry_client.client import (
     SchemaEntry,
     reasons_in,
 )
-
-T = TypeVar("T")
 
 LISTED_S: Final = 10.0
 """The list of subjects is cached this long, since the registry sends every schema's text for it."""

@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Hashable
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 from starlette.responses import Response
@@ -37,7 +37,6 @@ from raftlog.system.files import secret_file
 if TYPE_CHECKING:
     from metadata import Store
 
-T = TypeVar("T")
 
 LISTENER: Final = "store.listener"
 PROTOCOLS: Final = "listener.security.protocol.map"

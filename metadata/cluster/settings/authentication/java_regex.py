@@ -8,14 +8,13 @@ characters. What has no translation is refused.
 import re
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 MATCH_S: Final = 0.05
 """One search may take this many seconds, since some patterns backtrack for very long on some
 names."""
 ATTEMPTS: Final = 3
 
-T = TypeVar("T")
 Replacement = list[str | int]
 """A parsed replacement is a list of literal texts and numbers of capturing groups."""
 

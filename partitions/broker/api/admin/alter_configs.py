@@ -8,7 +8,7 @@ all, and the resources of one request are independent of each other.
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from metadata.cluster.decisions import ConfigOperation
 from metadata.cluster.quorum.controller_operations import ALTER_CONFIGS
@@ -20,7 +20,6 @@ from partitions.broker.api.admin.services import AdminServices
 from partitions.broker.api.framework.context import (
     Answer,
     CancellablePending,
-    R,
     RequestContext,
     guarded,
 )
@@ -47,7 +46,6 @@ _Request = (
 _Resource = alter_configs.AlterConfigsResource | incremental_alter_configs.AlterConfigsResource
 _Replaced = alter_configs.AlterConfigsResourceResponse
 _Incremental = incremental_alter_configs.AlterConfigsResourceResponse
-_A = TypeVar("_A", _Replaced, _Incremental)
 
 
 def incremental(
@@ -74,10 +72,10 @@ def _items[A: (_Replaced, _Incremental)](
     services: AdminServices,
     context: RequestContext,
     request: _Request,
-    result: type[_A],
+    result: type[A],
     *,
     replace: bool,
-) -> RequestItems[_A]:
+) -> RequestItems[A]:
     """Build one result for each resource, and collect the valid changes for the controller.
 
     Changes of log levels are carried out at once.
@@ -164,11 +162,11 @@ def _operation(config: Config) -> ConfigOperation:
     return operation
 
 
-def _forward[A: (_Replaced, _Incremental)](
+def _forward[A: (_Replaced, _Incremental), R](
     services: AdminServices,
     context: RequestContext,
     request: _Request,
-    items: RequestItems[_A],
+    items: RequestItems[A],
     body: R,
 ) -> Answer[R]:
     """Forward the validated changes of settings to the controller, once other brokers have
@@ -225,8 +223,8 @@ def _remote_check(
 
 
 def _result[A: (_Replaced, _Incremental)](
-    result: type[_A], resource: _Resource, code: ErrorCode, message: str | None
-) -> _A:
+    result: type[A], resource: _Resource, code: ErrorCode, message: str | None
+) -> A:
     return result(
         error_code=code.value,
         error_message=message,

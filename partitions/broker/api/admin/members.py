@@ -4,7 +4,7 @@ UnregisterBroker (64) removes a stopped broker from the cluster."""
 from metadata.cluster.quorum.controller_operations import ADD_VOTER, REMOVE_BROKER, REMOVE_VOTER
 from partitions.broker.api.admin.services import AdminServices
 from partitions.broker.api.framework.context import Answer, RequestContext
-from partitions.broker.api.framework.controller_calls import A, RequestItems, fail
+from partitions.broker.api.framework.controller_calls import RequestItems, Result, fail
 from partitions.broker.security import CLUSTER, Operation
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode, KafkaError
@@ -69,7 +69,7 @@ def unregister_controller(
     raise KafkaError(ErrorCode.CONTROLLER_ID_NOT_REGISTERED, text)
 
 
-def _forward(
+def _forward[A: Result](
     services: AdminServices,
     context: RequestContext,
     request: add_raft_voter.AddRaftVoterRequest | remove_raft_voter.RemoveRaftVoterRequest,

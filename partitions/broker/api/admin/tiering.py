@@ -14,7 +14,7 @@ from metadata.cluster.errors import MetadataError
 from metadata.cluster.feature_levels import OBJECT_STORE_OWNER, require_level
 from metadata.cluster.settings.tiering import TOPIC_FOLDER, URL
 from partitions.broker.api.admin.services import AdminServices
-from partitions.broker.api.framework.context import Answer, R, RequestContext, guarded
+from partitions.broker.api.framework.context import Answer, RequestContext, guarded
 from partitions.broker.api.framework.controller_calls import fail
 from partitions.broker.api.framework.gather import Gather
 from partitions.broker.replicas.tier_state import PartitionTiers, TakeOver
@@ -77,7 +77,7 @@ def describe_stored(
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
 
 
-def read_folders(
+def read_folders[R](
     services: AdminServices, context: RequestContext, folder: str, gather: Gather[R]
 ) -> _Folders:
     """Start to list a folder of tiered storage's object store, and return the ListStoredFolders
@@ -98,7 +98,7 @@ def read_folders(
     return body
 
 
-def read_manifests(
+def read_manifests[R](
     services: AdminServices,
     context: RequestContext,
     request: describe_stored_topic.DescribeStoredTopicRequest,
@@ -138,7 +138,7 @@ def _object_store(services: AdminServices, context: RequestContext) -> ObjectSto
     return store
 
 
-def _listed(
+def _listed[R](
     gather: Gather[R], body: _Folders, folder: str, names: tuple[str, ...] | ObjectStoreError
 ) -> None:
     if isinstance(names, ObjectStoreError):
@@ -152,7 +152,7 @@ def _listed(
     gather.arrived()
 
 
-def _summed_up(
+def _summed_up[R](
     gather: Gather[R],
     body: _Stored,
     number: int,

@@ -3,13 +3,13 @@
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from metadata.cluster.image import MetadataImage
 from partitions.broker.api.consumer_groups.offset_commit import TIMEOUT_US
 from partitions.broker.api.consumer_groups.services import GroupServices
 from partitions.broker.api.framework.authorization import refusal
-from partitions.broker.api.framework.context import Answer, R, RequestContext
+from partitions.broker.api.framework.context import Answer, RequestContext
 from partitions.broker.api.framework.gather import Gather
 from partitions.broker.api.framework.request_slices import ITEM_COST, RequestSlices
 from partitions.broker.coordinators.groups.assigned.members import Assignment, by_topic
@@ -32,12 +32,9 @@ _Group = (
     | wire.share_group_describe.DescribedGroup
     | wire.streams_group_describe.DescribedGroup
 )
-D = TypeVar("D", bound=_Group)
-E = TypeVar("E", bound=_Group | wire.describe_groups.DescribedGroup)
-G = TypeVar("G", bound=Assigned[Any, Any])
 
 
-def describe_each[E: _Group | wire.describe_groups.DescribedGroup](
+def describe_each[E: _Group | wire.describe_groups.DescribedGroup, R](
     services: GroupServices,
     context: RequestContext,
     group_ids: Iterable[str],
@@ -91,7 +88,7 @@ def describe_each[E: _Group | wire.describe_groups.DescribedGroup](
 
 
 @dataclass(frozen=True, slots=True)
-class Descriptions(Generic[G, D, R]):
+class Descriptions[G: Assigned[Any, Any], D: _Group, R]:
     """Handles the describe request for one kind of group: consumer, share or streams."""
 
     kind: type[G]

@@ -3,26 +3,22 @@ have in common."""
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from metadata.cluster.feature_levels import CONSUMER_GROUPS
 from partitions.broker.api.consumer_groups.membership import VisibleTopics
 from partitions.broker.api.consumer_groups.services import GroupServices
 from partitions.broker.api.framework.context import Answer, CancellablePending, RequestContext
-from partitions.broker.coordinators.groups.assigned.group import A, R
-from partitions.broker.coordinators.groups.assigned.requests import JOINS, LEAVES_FOR_NOW
+from partitions.broker.coordinators.groups.assigned.requests import (
+    JOINS,
+    LEAVES_FOR_NOW,
+    HeartbeatAnswer,
+    MemberHeartbeat,
+)
 from partitions.broker.coordinators.groups.coordinator import GroupCoordinator
 from partitions.broker.coordinators.groups.kinds import Assigned
 from partitions.broker.security import Operation, group_resource, topic_resource
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode, KafkaError
-
-H = TypeVar(
-    "H",
-    bound=wire.consumer_group_heartbeat.ConsumerGroupHeartbeatResponse
-    | wire.share_group_heartbeat.ShareGroupHeartbeatResponse
-    | wire.streams_group_heartbeat.StreamsGroupHeartbeatResponse,
-)
 
 
 def require_access(
@@ -83,7 +79,13 @@ def refuse_faults(faults: dict[str, bool]) -> None:
 
 
 @dataclass(frozen=True, slots=True)
-class Heartbeats(Generic[R, A, H]):
+class Heartbeats[
+    R: MemberHeartbeat,
+    A: HeartbeatAnswer,
+    H: wire.consumer_group_heartbeat.ConsumerGroupHeartbeatResponse
+    | wire.share_group_heartbeat.ShareGroupHeartbeatResponse
+    | wire.streams_group_heartbeat.StreamsGroupHeartbeatResponse,
+]:
     """The heartbeat logic that consumer, share and streams groups share; one instance for each."""
 
     kind: type[Assigned[R, A]]

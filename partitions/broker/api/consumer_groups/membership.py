@@ -6,11 +6,11 @@ These handlers only translate; `partitions.broker.coordinators.groups` decides.
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Generic, Self, TypeVar
+from typing import Self
 from uuid import UUID
 
 from partitions.broker.api.consumer_groups.services import GroupServices
-from partitions.broker.api.framework.context import Answer, CancellablePending, R, RequestContext
+from partitions.broker.api.framework.context import Answer, CancellablePending, RequestContext
 from partitions.broker.api.framework.topic_patterns import matching
 from partitions.broker.coordinators.groups.classic.messages import (
     HeartbeatRequest,
@@ -40,9 +40,6 @@ MEMBERS_VERSION = 3
 """From this version, LeaveGroup can name several members."""
 
 
-A = TypeVar("A")
-
-
 class VisibleTopics:
     """The cluster's topics, as a group coordinator sees them during one client's request.
 
@@ -66,7 +63,7 @@ class VisibleTopics:
         return frozenset([name for name in found if allows(topic_resource(name))])
 
 
-class _Waiting(CancellablePending[R], Generic[A, R]):
+class _Waiting[A, R](CancellablePending[R]):
     """The pending response to a JoinGroup or SyncGroup, which the group completes later."""
 
     __slots__ = ("_coordinator", "_group_id", "_respond")

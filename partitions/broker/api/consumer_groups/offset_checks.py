@@ -1,7 +1,7 @@
 """Checks the topics and partitions that a request about a group's offsets names."""
 
 from collections.abc import Iterable, Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 from metadata.cluster.image import Topic
 from partitions.broker.api.consumer_groups.services import GroupServices
@@ -21,7 +21,6 @@ retention that would end even later."""
 
 _Part = plain.OffsetCommitRequestPartition | txn.TxnOffsetCommitRequestPartition
 PartitionResult = plain.OffsetCommitResponsePartition | txn.TxnOffsetCommitResponsePartition
-P = TypeVar("P", plain.OffsetCommitResponsePartition, txn.TxnOffsetCommitResponsePartition)
 
 
 def topic_fault(
@@ -72,7 +71,7 @@ class RequestedOffsets:
         self.answers: list[PartitionResult] = []
         """The valid partitions' results. All get the code of the write to `__consumer_offsets`."""
 
-    def read(
+    def read[P: PartitionResult](
         self,
         name: str,
         topic_id: bytes | None,

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 
 from partitions.broker.api.consumer_groups.offset_checks import PartitionResult, RequestedOffsets
 from partitions.broker.api.consumer_groups.services import GroupServices
-from partitions.broker.api.framework.context import Answer, R, RequestContext, guarded
+from partitions.broker.api.framework.context import Answer, RequestContext, guarded
 from partitions.broker.api.framework.gather import Gather
 from partitions.broker.api.transactions.errors import shown
 from partitions.broker.coordinators.groups.coordinator import GroupCoordinator
@@ -40,7 +40,7 @@ TRANSACTION_TOPIC_ID_VERSION = 6
 (KIP-1319)."""
 
 
-def when_written(
+def when_written[R](
     services: GroupServices,
     context: RequestContext,
     begin: Callable[[Done], None],

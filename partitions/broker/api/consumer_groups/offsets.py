@@ -7,7 +7,7 @@ partition of `__consumer_offsets`, because a deposed coordinator would return st
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from partitions.broker.api.consumer_groups.added_partitions import TopicIdPartition, log_starts
 from partitions.broker.api.consumer_groups.membership import find_coordinator
@@ -49,7 +49,6 @@ _Asked = fetching.OffsetFetchRequest | fetching.OffsetFetchRequestGroup
 _AskedTopic = fetching.OffsetFetchRequestTopic | fetching.OffsetFetchRequestTopics
 _Result = fetching.OffsetFetchResponse | fetching.OffsetFetchResponseGroup
 """Where one group's offsets go: an entry of `groups` from version 8, before that the response."""
-P = TypeVar("P", fetching.OffsetFetchResponsePartition, fetching.OffsetFetchResponsePartitions)
 _NOTHING = CommittedOffset(NO_OFFSET, -1, "", -1)
 
 
@@ -253,7 +252,9 @@ class _GroupFetch(NamedTuple):
         group_id, result = self.asked.group_id, self.result
         offsets, added = self._current(coordinator), self._added(coordinator)
 
-        def parts(make: type[P], topic: _Topic) -> list[P]:
+        def parts[
+            P: (fetching.OffsetFetchResponsePartition, fetching.OffsetFetchResponsePartitions)
+        ](make: type[P], topic: _Topic) -> list[P]:
             found = []
             for index in topic.partitions:
                 partition, error = (topic.name, index), topic.error

@@ -1,10 +1,10 @@
 """The long poll of Fetch and ShareFetch, which waits for enough bytes, an error or the timeout."""
 
 from collections.abc import Callable, Iterable, Sized
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from partitions.broker.api.framework.byte_budget import ByteBudget
-from partitions.broker.api.framework.context import CancellablePending, R, RequestContext, guarded
+from partitions.broker.api.framework.context import CancellablePending, RequestContext, guarded
 from partitions.broker.api.framework.leader_confirmation import confirm
 from partitions.broker.api.framework.services import Partitions
 from partitions.broker.replicas.interface import Replica
@@ -16,25 +16,21 @@ TARGET_BYTES = 512
 and the lists that hold them."""
 
 
-_A = TypeVar("_A")
-"""One partition's result."""
-_R_co = TypeVar("_R_co", covariant=True)
-
-Result = tuple[list[_A], int, bool]
-"""The outcome of one read: each partition's result, the bytes that count towards `min_bytes`, and
-whether an error forces an immediate response."""
+type Result[A] = tuple[list[A], int, bool]
+"""The outcome of one read: each partition's result `A`, the bytes that count towards `min_bytes`,
+and whether an error forces an immediate response."""
 
 
-class LongRead(Protocol[_A]):
+class LongRead[A](Protocol):
     """A read that waits for I/O or for its turn in the event loop (`fetch_plan.Reading`)."""
 
-    def start(self, min_bytes: int, address: str, done: Callable[[Result[_A]], None]) -> None: ...
+    def start(self, min_bytes: int, address: str, done: Callable[[Result[A]], None]) -> None: ...
     def hurry(self) -> None: ...
     def look_again(self) -> None: ...
     def cancel(self) -> None: ...
 
 
-class Plan(Protocol[_A, _R_co]):
+class Plan[A, R](Protocol):
     """A resolved Fetch or ShareFetch, whose partitions a long poll reads repeatedly."""
 
     @property
@@ -59,10 +55,10 @@ class Plan(Protocol[_A, _R_co]):
     def refuse(self, groups: set[int]) -> None:
         """Fail the partitions of these Raft groups, whose leadership no majority has confirmed."""
 
-    def read(self) -> Result[_A] | LongRead[_A]:
+    def read(self) -> Result[A] | LongRead[A]:
         """Return the results of all partitions, or a `LongRead` if some have to wait."""
 
-    def body(self, answers: list[_A]) -> _R_co:
+    def body(self, answers: list[A]) -> R:
         """Build the response from the partitions' results."""
 
 
@@ -81,7 +77,7 @@ class PollServices(Protocol):
     def poll_budget(self) -> ByteBudget: ...
 
 
-class FetchWait(CancellablePending[R], Generic[_A, R]):
+class FetchWait[A, R](CancellablePending[R]):
     """The pending response of a Fetch or ShareFetch that waits for records.
 
     It watches all requested partitions, and after a change reads them again at the end of the event
@@ -110,7 +106,7 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         self,
         services: PollServices,
         context: RequestContext,
-        plan: Plan[_A, R],
+        plan: Plan[A, R],
         min_bytes: int,
         until_us: int,
         address: str,
@@ -130,7 +126,7 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         self._plan = plan
         self._min_bytes = min_bytes
         self._scheduled = self._expired = self._is_confirming = False
-        self._reading: LongRead[_A] | None = None
+        self._reading: LongRead[A] | None = None
         self._is_outdated = False
         """Whether a partition changed while `_reading` waited. If that read brings too few bytes,
         another follows."""
@@ -212,14 +208,14 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
             self._watch_again()
             self.follow(found)
 
-    def follow(self, reading: LongRead[_A]) -> None:
+    def follow(self, reading: LongRead[A]) -> None:
         """Wait for a read that could not finish at once, and respond if it brings enough bytes."""
         self._reading = reading
         reading.start(
             1 if self._expired else self._min_bytes, self._address, self._answer_if_enough
         )
 
-    def _answer_if_enough(self, found: Result[_A]) -> None:
+    def _answer_if_enough(self, found: Result[A]) -> None:
         self._reading = None
         answers, total, failed = found
         if failed or total >= self._min_bytes or self._expired:
@@ -241,7 +237,7 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         elif not self.done and not self._scheduled:
             self._read_when_sure()
 
-    def _finish(self, answers: list[_A]) -> None:
+    def _finish(self, answers: list[A]) -> None:
         self._release()
         self.resolve(self._plan.body(answers))
 

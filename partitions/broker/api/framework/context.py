@@ -9,16 +9,12 @@ that continues the request later must be wrapped in `guarded`.
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import NamedTuple, ParamSpec, TypeVar
+from typing import NamedTuple
 
 from partitions.broker.api.framework.client_traffic import UNCOUNTED, ClientUsage
 from partitions.broker.pending import Pending
 from partitions.broker.security import Principal
 from raftlog.types import Buffer
-
-R = TypeVar("R")
-"""A handler's response."""
-P = ParamSpec("P")
 
 
 class RequestContext(NamedTuple):
@@ -87,7 +83,7 @@ class FailedResponse:
         self.error = error
 
 
-class CancellablePending(Pending[R | FailedResponse]):
+class CancellablePending[R](Pending[R | FailedResponse]):
     """A pending response whose timers and watches are released if the client disconnects."""
 
     __slots__ = ()

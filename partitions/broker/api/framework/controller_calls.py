@@ -7,12 +7,11 @@ Every change is recorded in the audit log, even if the client does not wait for 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Generic, NamedTuple, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol
 
 from partitions.broker.api.framework.context import (
     Answer,
     CancellablePending,
-    R,
     RequestContext,
     guarded,
 )
@@ -37,8 +36,7 @@ class Result(Protocol):
     error_message: str | None
 
 
-A = TypeVar("A", bound=Result)
-Show = Callable[[A, Mapping[str, Any]], None]
+type Show[A: Result] = Callable[[A, Mapping[str, Any]], None]
 """Copies the controller's values for a successful item, such as a topic's id, into its result."""
 
 
@@ -100,7 +98,7 @@ class Mutations(NamedTuple):
     only throttled."""
 
 
-class ControllerCall(CancellablePending[R], Generic[A, R]):
+class ControllerCall[A: Result, R](CancellablePending[R]):
     """The pending response to a forwarded request, until the controller's reply or the timeout."""
 
     __slots__ = ("_body", "_items", "_record", "_show", "_show_error", "_timeout")
@@ -187,7 +185,7 @@ class ControllerCalls:
     quotas: ClientQuotas
     audit: AuditLog
 
-    def forward(
+    def forward[A: Result, R](
         self,
         context: RequestContext,
         operation: str,

@@ -7,12 +7,12 @@ event loop, so no other request runs between the end of a wait and the next `awa
 
 from collections.abc import Coroutine
 
-from partitions.broker.api.framework.context import R, RequestContext, guarded
+from partitions.broker.api.framework.context import RequestContext, guarded
 from partitions.broker.api.framework.gather import Gather
 from raftlog import tasks
 
 
-def run_part(
+def run_part[R](
     context: RequestContext, gather: Gather[R], work: Coroutine[object, None, None]
 ) -> None:
     """Start `work`, which fills in a part of the response, and make `gather` wait for it.

@@ -4,7 +4,7 @@ The coordinator's guard logs the traceback, but knows neither the request nor it
 """
 
 from collections.abc import Callable, Sequence
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from partitions.broker.api.framework.context import RequestContext
 from partitions.protocol.wire import ApiKey
@@ -12,8 +12,6 @@ from raftlog.logs import get_logger
 
 log = get_logger()
 
-Q = TypeVar("Q")
-T = TypeVar("T")
 _IDS: Final = ("group_id", "transactional_id")
 
 

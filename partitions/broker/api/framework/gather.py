@@ -8,7 +8,7 @@ the unfinished parts already have the right error.
 from collections.abc import Callable
 from functools import partial
 
-from partitions.broker.api.framework.context import Answer, CancellablePending, R, RequestContext
+from partitions.broker.api.framework.context import Answer, CancellablePending, RequestContext
 from raftlog.timeouts import Timeout, Timeouts
 
 TIMEOUT_MS_MAX = 120_000
@@ -28,7 +28,7 @@ def write_due_us(context: RequestContext, timeout_ms: int) -> int:
     return context.received_us + 1000 * min(timeout_ms, TIMEOUT_MS_MAX)
 
 
-class Gather(CancellablePending[R]):
+class Gather[R](CancellablePending[R]):
     """A pending response that is sent when all its parts have arrived, or at a timeout.
 
     Call `expect` and `arrived` once for each part, and `start` once. A part may arrive before

@@ -4,7 +4,7 @@ and addresses that responses report."""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from metadata.cluster.image import BrokerImage, MetadataImage, Partition, Topic
 from metadata.cluster.leaders import Leader
@@ -21,13 +21,12 @@ KAFKAS_FIRST_EPOCH = 0
 first election. Our epochs are Raft terms and begin at 1, so 0 is never compared with a partition's
 epoch."""
 UNCHECKED_EPOCHS = (NO_EPOCH, KAFKAS_FIRST_EPOCH)
-_E_co = TypeVar("_E_co", covariant=True)
 
 
-class NodeEndpoint(Protocol[_E_co]):
+class NodeEndpoint[E](Protocol):
     """The constructor of a broker's address (KIP-951); each response has its own class for it."""
 
-    def __call__(self, *, node_id: int, host: str, port: int, rack: str | None) -> _E_co: ...
+    def __call__(self, *, node_id: int, host: str, port: int, rack: str | None) -> E: ...
 
 
 def asked_topic(image: MetadataImage, name: str, topic_id: bytes | None) -> Topic | None:
@@ -192,9 +191,9 @@ class PartitionLeadership:
         address = endpoint(broker, listener)
         return (None, None) if address is None else (broker, address)
 
-    def node_endpoints(
-        self, make: NodeEndpoint[_E_co], listener: str, nodes: Iterable[int]
-    ) -> list[_E_co]:
+    def node_endpoints[E](
+        self, make: NodeEndpoint[E], listener: str, nodes: Iterable[int]
+    ) -> list[E]:
         """Return the addresses of those `nodes` that clients can reach, for a response that names
         new leaders (KIP-951)."""
         found = []

@@ -8,7 +8,7 @@ first step to its last, in the state that the id had at one of these steps.
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from itertools import islice
-from typing import Protocol, TypeVar, cast
+from typing import Protocol, cast
 
 from partitions.broker.api.framework.context import Answer, EncodedBody, RequestContext
 from partitions.broker.api.framework.response_queue import ResponseQueue, Steps, encode_body
@@ -27,9 +27,6 @@ from raftlog.time_slices import slices
 IDS_PER_STEP = threshold(1_000, tiny=(2,))
 """A listing examines this many ids before it lets other work run on the event loop."""
 
-C = TypeVar("C", bound=PartitionCoordinator)
-M = TypeVar("M", bound=wire.Message)
-R = TypeVar("R", bound=wire.Response)
 type Rows[M: wire.Message] = Iterator[M | None]
 """The rows of a listing, with None for each id that was examined without giving a row, so that this
 work counts towards a step too. May raise KafkaError."""

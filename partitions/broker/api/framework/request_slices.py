@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Callable
 from functools import partial
 
-from partitions.broker.api.framework.context import R, RequestContext, guarded
+from partitions.broker.api.framework.context import RequestContext, guarded
 from partitions.broker.api.framework.gather import Gather
 from raftlog.tasks import Call
 from raftlog.thresholds import threshold
@@ -26,7 +26,7 @@ class RequestSlices:
     otherwise change something long after the client has moved on.
     """
 
-    def __init__(self, slices: TimeSlices, context: RequestContext, gather: Gather[R]) -> None:
+    def __init__[R](self, slices: TimeSlices, context: RequestContext, gather: Gather[R]) -> None:
         self._slices = slices
         self._context = context
         self._gather = gather

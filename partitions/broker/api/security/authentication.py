@@ -13,7 +13,6 @@ from partitions.broker.api.framework.context import (
     Answer,
     CancellablePending,
     CloseConnection,
-    R,
     RequestContext,
     guarded,
 )
@@ -47,7 +46,7 @@ class BareToken(NamedTuple):
 _Reply = sasl_authenticate.SaslAuthenticateResponse | BareToken
 
 
-class _Refusal(CancellablePending[R]):
+class _Refusal[R](CancellablePending[R]):
     """Sends an authentication error after a delay, and then closes the connection.
 
     The delay slows down password guessing.

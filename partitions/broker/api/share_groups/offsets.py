@@ -9,13 +9,12 @@ for their high watermarks.
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Generic
 
 from metadata.cluster.image import Topic
 from partitions.broker.api.consumer_groups.added_partitions import by_leader, log_starts
 from partitions.broker.api.consumer_groups.membership import VisibleTopics, find_coordinator
 from partitions.broker.api.consumer_groups.offset_checks import topic_fault
-from partitions.broker.api.framework.context import Answer, R, RequestContext, guarded
+from partitions.broker.api.framework.context import Answer, RequestContext, guarded
 from partitions.broker.api.framework.coroutines import run_part
 from partitions.broker.api.framework.gather import Gather
 from partitions.broker.api.framework.request_slices import ITEM_COST, RequestSlices
@@ -219,7 +218,7 @@ def refuse_describe(
 # --- alter and delete
 
 
-class _Change(Generic[R]):
+class _Change[R]:
     """One request that alters or deletes a share group's offsets.
 
     It starts only when `__share_group_state` exists and this broker's metadata is up to date,

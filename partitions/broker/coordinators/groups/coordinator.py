@@ -13,8 +13,12 @@ import structlog
 
 from metadata.cluster.image import Topic
 from partitions.broker.coordinators.groups import offset_deletion, records
-from partitions.broker.coordinators.groups.assigned.group import A, R
-from partitions.broker.coordinators.groups.assigned.requests import JOINS, Topics
+from partitions.broker.coordinators.groups.assigned.requests import (
+    JOINS,
+    HeartbeatAnswer,
+    MemberHeartbeat,
+    Topics,
+)
 from partitions.broker.coordinators.groups.classic.messages import (
     JoinAnswer,
     JoinRequest,
@@ -28,7 +32,6 @@ from partitions.broker.coordinators.groups.kinds import (
     Assigned,
     Classic,
     CoordinatedGroup,
-    G,
     ShareGroupKind,
     restore,
 )
@@ -211,7 +214,7 @@ class GroupCoordinator(PartitionCoordinator):
         return group
 
     @only_reads
-    def get(self, group_id: str, kind: type[G]) -> G | None:
+    def get[G: CoordinatedGroup](self, group_id: str, kind: type[G]) -> G | None:
         """Return the group with this id if it is of the given kind, or else None."""
         group = self.find(group_id)
         return group if isinstance(group, kind) else None
@@ -298,7 +301,7 @@ class GroupCoordinator(PartitionCoordinator):
     # --- members
 
     @answers_later()
-    def group_heartbeat(
+    def group_heartbeat[R: MemberHeartbeat, A: HeartbeatAnswer](
         self,
         kind: type[Assigned[R, A]],
         group_id: str,
@@ -323,7 +326,9 @@ class GroupCoordinator(PartitionCoordinator):
         return group.group_heartbeat(request, topics, done)
 
     @answers_later()
-    def create(self, kind: type[Assigned[R, A]], group_id: str, topics: Topics, done: Done) -> None:
+    def create[R: MemberHeartbeat, A: HeartbeatAnswer](
+        self, kind: type[Assigned[R, A]], group_id: str, topics: Topics, done: Done
+    ) -> None:
         """Create an empty group of this kind unless it exists, and call `done` when it does. Raise
         KafkaError if it cannot be created."""
         if self.get(group_id, kind) is not None:
@@ -345,7 +350,9 @@ class GroupCoordinator(PartitionCoordinator):
             change(group.machine)
             group.write(done)
 
-    def _new(self, kind: type[Assigned[R, A]], group_id: str, topics: Topics) -> Assigned[R, A]:
+    def _new[R: MemberHeartbeat, A: HeartbeatAnswer](
+        self, kind: type[Assigned[R, A]], group_id: str, topics: Topics
+    ) -> Assigned[R, A]:
         """Return a new group object of this kind, which the coordinator registers only when the
         group first writes its records. Raise KafkaError if the id belongs to a group that cannot be
         replaced, or if there are too many groups."""

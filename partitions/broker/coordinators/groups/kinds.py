@@ -11,13 +11,11 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any, ClassVar, Generic, Protocol, Self, TypeVar
+from typing import Any, ClassVar, Protocol, Self
 
 from partitions.broker.coordinators.groups.assigned.group import (
     MEMBER_BYTES,
-    A,
     AssignedGroup,
-    R,
     TopicIdOf,
 )
 from partitions.broker.coordinators.groups.assigned.records import ConsumerKey, KeyKind
@@ -83,8 +81,6 @@ RETRY_US = 1_000_000
 """If a group's records could not be appended to `__consumer_offsets`, the write is retried after
 this time."""
 
-G = TypeVar("G", bound="CoordinatedGroup")
-
 
 class Host(Protocol):
     """What a group needs of its coordinator."""
@@ -96,7 +92,7 @@ class Host(Protocol):
     id_of: TopicIdOf
     rebalance_log: RebalanceLog
 
-    def get(self, group_id: str, kind: type[G]) -> G | None:
+    def get[G: CoordinatedGroup](self, group_id: str, kind: type[G]) -> G | None:
         """Return the group with this id if it is of the given kind, or else None."""
 
     def changed(self, group: CoordinatedGroup, retry_us: int | None = None) -> None:
@@ -213,7 +209,7 @@ class CoordinatedGroup(ABC):
             self.machine.tick(self._now_us())
         self.settle()
 
-    def drop(self, error: ErrorCode) -> None:  # noqa: B027
+    def drop(self, error: ErrorCode) -> None:
         """Answer the group's pending JoinGroup and SyncGroup requests with `error`, because the
         coordinator is discarding the group."""
 
@@ -257,7 +253,7 @@ class CoordinatedGroup(ABC):
         response now or later."""
         return ErrorCode.UNKNOWN_MEMBER_ID
 
-    def forget(self, ticket: Ticket) -> None:  # noqa: B027
+    def forget(self, ticket: Ticket) -> None:
         """Abandon the pending JoinGroup or SyncGroup `ticket`, whose client has disconnected."""
 
     def heartbeat(self, request: HeartbeatRequest) -> ErrorCode:
@@ -383,7 +379,7 @@ class Classic(CoordinatedGroup):
         return errors
 
 
-class Assigned(CoordinatedGroup, Generic[R, A]):
+class Assigned[R: MemberHeartbeat, A: HeartbeatAnswer](CoordinatedGroup):
     """A consumer, share or streams group, whose partitions the broker assigns.
 
     When the group is deleted, the coordinator forgets it at once, but this object keeps retrying

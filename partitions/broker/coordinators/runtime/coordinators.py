@@ -4,7 +4,7 @@ to its partitions."""
 import struct
 from collections.abc import Callable
 from functools import lru_cache, partial
-from typing import Generic, NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.leaders import Leader
@@ -20,7 +20,6 @@ from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 from raftlog.time_slices import TimeSlices
 
-C = TypeVar("C", bound=PartitionCoordinator)
 CatchUp = Callable[[Callable[[bool], None]], None]
 """Calls back with True once the broker's metadata is as new as any broker's was at the call, or
 with False if that cannot be ensured."""

@@ -22,15 +22,12 @@ from collections.abc import Callable, Hashable, Iterator
 from contextlib import contextmanager
 from functools import partial, wraps
 from inspect import signature
-from typing import Any, ParamSpec, TypeVar, cast
+from typing import Any, cast
 
 from partitions.protocol.errors import ErrorCode, KafkaError
 from raftlog.boundary import boundary_of
 from raftlog.seams import Reactor, Timer
 
-P = ParamSpec("P")
-T = TypeVar("T")
-F = TypeVar("F", bound=Callable[..., object])
 OnJobDone = Callable[[BaseException | None], None]
 
 
@@ -65,11 +62,11 @@ class CoordinatorGuard:
                 raise
         self._failed(reason)
 
-    def callback(self, callback: Callable[P, None]) -> Callable[P, None]:
+    def callback[**P](self, callback: Callable[P, None]) -> Callable[P, None]:
         """Wrap a callback of the coordinator, before giving it to its replica or another object."""
         return partial(self.run, callback)
 
-    def request(self, serve: Callable[[], T]) -> T:
+    def request[T](self, serve: Callable[[], T]) -> T:
         """Return `serve()`, which may refuse its request with a KafkaError. Raise NOT_COORDINATOR
         if the coordinator fails, or has failed before."""
         if not self.is_stopped:
@@ -156,7 +153,9 @@ class _Reply:
             done(*answer)
 
 
-def answers_later(*rest: object, accepted: ErrorCode | None = None) -> Callable[[F], F]:
+def answers_later[F: Callable[..., object]](
+    *rest: object, accepted: ErrorCode | None = None
+) -> Callable[[F], F]:
     """Make a coordinator's method an entry, for a request whose answer goes to its argument `done`.
 
     If the coordinator fails first, `done` gets NOT_COORDINATOR and `rest`, perhaps before the

@@ -15,7 +15,6 @@ from collections.abc import Callable, ItemsView, Iterator
 from functools import partial
 from itertools import groupby
 from operator import call
-from typing import TypeVar
 
 from partitions.broker.coordinators.runtime.open_changes import OpenChanges
 from partitions.broker.coordinators.runtime.state import BadRecord, RecordCodec, StateChange
@@ -40,7 +39,6 @@ SLICE_KEYS = 500
 """The loader decodes this many record values before it lets other work run on the event loop. That
 takes a millisecond or two."""
 
-T = TypeVar("T")
 Batches = list[tuple[BatchHeader, memoryview]]
 
 

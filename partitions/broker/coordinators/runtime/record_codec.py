@@ -6,13 +6,11 @@ these as their first field, so `wire.encode_data` writes whole keys and values.
 """
 
 from struct import error as StructError
-from typing import TypeVar
 
 from partitions.broker.coordinators.runtime.state import BadRecord
 from partitions.protocol.wire import MalformedFrame, Message
 from partitions.protocol.wire.frames import data_decoder
 
-M = TypeVar("M", bound=Message)
 _DAMAGE = (MalformedFrame, StructError, IndexError, UnicodeDecodeError)
 
 

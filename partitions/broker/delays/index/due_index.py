@@ -7,7 +7,7 @@ when that is over.
 
 from collections.abc import Callable, Collection, Iterator
 from heapq import merge
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from partitions.broker.delays.batches import ORIGIN_BYTES, record_of
 from partitions.broker.delays.index.limits import IndexLimits
@@ -28,8 +28,6 @@ from partitions.broker.storage.log import PartitionLog
 from partitions.protocol.records import Codec, Record
 from raftlog.errors import CorruptLog, WouldBlock
 from raftlog.seams import Reactor
-
-T = TypeVar("T")
 
 
 class WaitingRecord(NamedTuple):
@@ -234,7 +232,7 @@ class DueIndex:
             reader.fetch(self._log.end, 1)
         return next((_record(*entry) for entry in reader.take(1, 1) if entry[1] == offset), None)
 
-    def _read(self, read: Callable[[int], T | None]) -> T | None:
+    def _read[T](self, read: Callable[[int], T | None]) -> T | None:
         self._upkeep.follow_start()
         end = self._upkeep.end
         if end is not None:

@@ -9,7 +9,6 @@ the broker's other tasks run between them.
 import socket
 import ssl
 from collections.abc import Awaitable, Callable, Iterable
-from typing import TypeVar
 
 import trio
 
@@ -37,7 +36,6 @@ lose the response."""
 SLICE_MAX_S = 0.02
 """A scrape lets the broker's other tasks run after this time at the latest."""
 _READ_BYTES = 4096
-T = TypeVar("T")
 Connection = trio.SocketStream | trio.SSLStream[trio.SocketStream]
 
 

@@ -10,7 +10,7 @@ data either.
 import os
 import signal
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
-from typing import NoReturn, TypeVar
+from typing import NoReturn
 
 import structlog
 import trio
@@ -23,7 +23,6 @@ from raftlog import log_writer
 from raftlog.errors import Misconfigured
 
 log = structlog.get_logger()
-T = TypeVar("T")
 
 HAND_OVER_LIMIT_S = 5.0
 ANSWERS_LIMIT_S = 2.0

@@ -13,7 +13,7 @@ as in any other read.
 from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from partitions.broker.storage.errors import ADVICE
 from partitions.broker.storage.files import FileCache
@@ -34,8 +34,6 @@ from raftlog.errors import CorruptLog, ReadDone, ReadFailed, WouldBlock
 from raftlog.seams import File, Reactor
 from raftlog.thresholds import threshold
 from raftlog.types import Entry, LogPosition
-
-T = TypeVar("T")
 
 READ_BYTES = threshold(32 * 1024, tiny=(512,))
 """A rebuild of the producers' state reads this many bytes at a time, or one larger batch. Between
@@ -170,12 +168,12 @@ class StatesScan:
         manifest = self._decoded(f"{self._path}/{MANIFEST_NAME}", decode_manifest)
         return manifest.states if manifest and manifest.states.offset <= self.offset else None
 
-    def _optional(self, path: str, decode: Callable[[bytes, str], T]) -> T | None:
+    def _optional[T](self, path: str, decode: Callable[[bytes, str], T]) -> T | None:
         with suppress(CorruptLog):
             return self._decoded(path, decode)
         return None
 
-    def _decoded(self, path: str, decode: Callable[[bytes, str], T]) -> T | None:
+    def _decoded[T](self, path: str, decode: Callable[[bytes, str], T]) -> T | None:
         if not self._fs.exists(path):
             return None
         with closing(self._fs.open(path)) as file:

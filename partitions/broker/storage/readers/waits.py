@@ -9,7 +9,6 @@ from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import takewhile
-from typing import Generic, TypeVar
 
 from partitions.broker.storage.readers.budget import ReadBudget
 from raftlog.errors import ReadDone, ReadFailed
@@ -181,9 +180,6 @@ class Waits:
                 self._end(wait, f"{wait.awaited.name} was not read within {late_ms} ms")
         if self._on_sweep(now_us) or self._waits:
             self.sweep_later()
-
-
-A = TypeVar("A", bound=AwaitedRange)
 
 
 class Eviction[A: AwaitedRange]:

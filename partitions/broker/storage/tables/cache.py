@@ -3,7 +3,7 @@ for all logs of a broker and within a limit of bytes."""
 
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
-from typing import Protocol, TypeVar, cast
+from typing import Protocol, cast
 
 CACHE_BYTES = 16 * 1024 * 1024
 
@@ -15,9 +15,6 @@ class Table(Protocol):
     @property
     def memory_bytes(self) -> int:
         """An estimate of the memory that this decoded index data takes in the cache."""
-
-
-T = TypeVar("T", bound=Table)
 
 
 class TableCache:
@@ -48,7 +45,7 @@ class TableCache:
         """Set `allows_times`, once the data directory's format version permits it."""
         self.allows_times = True
 
-    def get(self, key: Hashable, load: Callable[[], T]) -> T:
+    def get[T: Table](self, key: Hashable, load: Callable[[], T]) -> T:
         """Return the decoded index data that is cached under `key`, or call `load` and cache its
         result. Nothing is ever invalidated, so data that changes needs a new key."""
         found = self._tables.get(key)

@@ -4,15 +4,13 @@ A prune decides which recovery points and segments may be deleted. `quorate back
 decides that its new copies of the partitions replace the old ones. Decisions are never revoked.
 """
 
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
 from partitions.clients.copy.backup import layout
 from partitions.clients.copy.backup.repository import Repository
 from partitions.clients.copy.model import BackupDamaged, CopyUnavailable, SourcePartition
-
-T = TypeVar("T", int, tuple[int, int])
 
 READS_MAX: Final = 10
 

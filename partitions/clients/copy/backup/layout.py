@@ -5,7 +5,7 @@ import re
 import zlib
 from collections.abc import Iterator
 from hashlib import sha256
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 from crc32c import crc32c
@@ -23,8 +23,6 @@ from partitions.clients.copy.model import (
     SourceTopic,
 )
 from partitions.object_stores.seam import ObjectInfo
-
-T = TypeVar("T")
 
 VERSION: Final = 2
 SOURCES: Final = "sources"

@@ -5,11 +5,9 @@ import zlib
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from itertools import chain, islice
-from typing import Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from msgspec import msgpack
-
-T = TypeVar("T")
 
 BLOCK_ITEMS: Final = 128
 

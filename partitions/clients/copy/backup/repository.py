@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from heapq import merge
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from partitions.clients.copy.backup import layout
 from partitions.clients.copy.backup.layout import BackupSegment, RecoveryPoint
@@ -30,8 +30,6 @@ from partitions.object_stores.seam import (
     ObjectStoreError,
     ObjectStoreStalled,
 )
-
-T = TypeVar("T")
 
 AT_ONCE: Final = 16
 """At most this many requests to the object store run concurrently."""
@@ -81,7 +79,7 @@ class Repository:
         self._new_scratch = new_scratch
         self._scratch_in_use: Callable[[], Scratch | None] = lambda: None
 
-    def packed(self, kind: type[T], items: Iterable[T] = ()) -> PackedList[T]:
+    def packed[T](self, kind: type[T], items: Iterable[T] = ()) -> PackedList[T]:
         """Create a list that stores `items` compressed, for lists that may be as long as the backup
         has objects.
 
@@ -94,7 +92,7 @@ class Repository:
             self._scratch_in_use = weakref.ref(scratch)
         return PackedList(kind, items, scratch)
 
-    async def _retrying(self, attempt: Callable[[], Awaitable[T]]) -> T:
+    async def _retrying[T](self, attempt: Callable[[], Awaitable[T]]) -> T:
         pauses = iter(PAUSES_S)
         while True:
             try:
@@ -108,7 +106,7 @@ class Repository:
                     raise CopyUnavailable(str(error)) from error
             await self.network.sleep(pause_s)
 
-    async def each(self, works: Iterable[Callable[[], Awaitable[T]]]) -> list[T]:
+    async def each[T](self, works: Iterable[Callable[[], Awaitable[T]]]) -> list[T]:
         """Run the coroutine functions, up to AT_ONCE concurrently, and return their results in
         order. Raises the first error."""
         waiting, done, errors = enumerate(works), dict[int, T](), list[CopyError]()

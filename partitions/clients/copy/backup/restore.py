@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from functools import cache
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 from msgspec.structs import astuple, replace
@@ -72,8 +72,6 @@ from partitions.clients.copy.phases import Phase
 from partitions.clients.copy.retention import KEEP_EVERYTHING, config_of, counts_from_arrival
 from partitions.clients.kafka import Client, configs, imports, users
 from partitions.protocol.schemas.state import RegistryState
-
-T = TypeVar("T")
 
 COMPARISONS_MAX: Final = 5
 """At its end, a restore compares the cluster with what it meant to write. It tries up to this many
@@ -182,7 +180,9 @@ class BackupRestore:
         planned = self.description
         names = {topic.id: topic.name for topic in planned.topics}
 
-        def things(subject: CopySubject, found: Mapping[str, entries.ClusterEntry[T]]) -> list[T]:
+        def things[T](
+            subject: CopySubject, found: Mapping[str, entries.ClusterEntry[T]]
+        ) -> list[T]:
             if refusals.WHOLE[subject] in unwritten:
                 return []
             return [each.thing for each in found.values() if each.name not in unwritten]

@@ -1,7 +1,7 @@
 """Creates the copies of topics in a target cluster, many in each request."""
 
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from partitions.clients.copy.cluster.describing import hidden
 from partitions.clients.copy.model import SourceTopic
@@ -10,8 +10,6 @@ from partitions.clients.kafka.errors import UNDECIDED
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from raftlog.thresholds import threshold
-
-T = TypeVar("T")
 
 LISTING_S: Final = 10.0
 TOPICS_MAX = threshold(100, tiny=(2,))

@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from hashlib import sha256
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -57,7 +57,6 @@ from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.internal_topics import CONSUMER_OFFSETS
 
-T = TypeVar("T")
 Listed = wire.metadata.MetadataResponseTopic
 Entries = Mapping[str, wire.describe_configs.DescribeConfigsResourceResult]
 Ends = dict[TopicPartition, int]

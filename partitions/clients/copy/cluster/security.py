@@ -5,7 +5,7 @@ request is raised.
 """
 
 from collections.abc import Callable, Collection, Iterable
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec.structs import asdict, astuple
 
@@ -21,8 +21,6 @@ from partitions.clients.kafka.acls import create_request, delete_request
 from partitions.clients.kafka.errors import UNDECIDED
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-
-R = TypeVar("R", bound=wire.Response)
 
 _OF_WHOLE_REQUEST: Final = (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ErrorCode.SECURITY_DISABLED)
 _OF_ONE_ENTRY: Final = frozenset(
@@ -154,7 +152,7 @@ class SecurityWriter:
             else:
                 self._check_write(name, ErrorCode.INVALID_REQUEST, fault or TOO_MANY_ACLS)
 
-    async def _send(self, request: wire.Request[R]) -> R:
+    async def _send[R: wire.Response](self, request: wire.Request[R]) -> R:
         return await self._client.request(
             CONTROLLER, request, accept=_OF_ONE_ENTRY, idempotent=True
         )

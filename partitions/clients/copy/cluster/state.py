@@ -29,7 +29,7 @@ stays too.
 
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
-from typing import Final, TypeVar
+from typing import Any, Final
 
 from metadata.cluster.settings import ConfigDef, broker_definition
 from metadata.cluster.settings.table import group_definition
@@ -52,7 +52,6 @@ from partitions.clients.kafka import Client, ClientError, configs, users
 from partitions.clients.kafka.configs import AlterConfigOperation, ConfigOwnerType
 from partitions.protocol.errors import ErrorCode
 
-T = TypeVar("T")
 Setting = ClusterEntry[tuple[str, str]]
 AclEntry = ClusterEntry[AclBinding]
 
@@ -94,7 +93,7 @@ class StateWriter:
         self._journal = journal
         self._acting = acting
         self._in_use = in_use
-        self._written: dict[CopySubject, Mapping[str, ClusterEntry[object]]] = {}
+        self._written: dict[CopySubject, Mapping[str, ClusterEntry[Any]]] = {}
 
     def forget(self) -> None:
         """Forget which settings, ACLs, quotas and users were last written to the target cluster.
@@ -138,7 +137,7 @@ class StateWriter:
         await self._record(REFUSALS, {**dict.fromkeys(earlier), **current})
         self._recorded_refusals = list(current)
 
-    async def _reconcile(
+    async def _reconcile[T](
         self,
         source: ClusterDescription,
         subject: CopySubject,
@@ -220,7 +219,7 @@ class StateWriter:
         if not back and not refused:
             self._written[subject] = wanted
 
-    async def _kept(
+    async def _kept[T](
         self,
         source: ClusterDescription,
         subject: CopySubject,

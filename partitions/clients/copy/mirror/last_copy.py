@@ -6,7 +6,7 @@ instead, until one timeout has passed without progress.
 """
 
 from collections.abc import Callable, Coroutine, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from partitions.clients.copy.cluster.describing import BRIEF_RETRY_S
 from partitions.clients.copy.copier import CopyCycle
@@ -21,9 +21,6 @@ from partitions.clients.copy.model import (
 from partitions.clients.copy.phases import Phase
 from partitions.clients.kafka import Address, Client, ClientConnection, ClientError, Network
 from partitions.protocol import wire
-
-T = TypeVar("T")
-R = TypeVar("R", bound=wire.Response)
 
 PAUSE_S: Final = 1.0
 
@@ -128,7 +125,7 @@ class _ImpatientNetwork:
     async def sleep(self, seconds: float) -> None:
         await self._network.sleep(seconds)
 
-    async def gather(self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
+    async def gather[T](self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
         return await self._network.gather(works)
 
 
@@ -158,7 +155,7 @@ class _ImpatientConnection:
             raise
         self._is_silent[self._address] = False
 
-    async def request(
+    async def request[R: wire.Response](
         self, request: wire.Request[R], version: int, timeout_s: float, alone: bool = False
     ) -> R:
         return await self._connection.request(request, version, timeout_s, alone)

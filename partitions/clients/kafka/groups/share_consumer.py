@@ -7,7 +7,7 @@ on when brokers fail.
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from contextlib import suppress
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from partitions.clients.kafka.client import Client
 from partitions.clients.kafka.errors import ClientError
@@ -17,10 +17,6 @@ from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode, KafkaError
 from partitions.protocol.records import Record, iter_records, split_batches
 from raftlog.addresses import Address
-
-R = TypeVar(
-    "R", wire.share_fetch.ShareFetchResponse, wire.share_acknowledge.ShareAcknowledgeResponse
-)
 
 ACCEPT, RELEASE, REJECT, RENEW = 1, 2, 3, 4
 """Kafka's acknowledge types."""
@@ -291,7 +287,9 @@ class ClientShareSession:
         if self.is_closed or (for_locks and not self._epoch):
             raise ClientError.of(ErrorCode.SHARE_SESSION_NOT_FOUND, "the session has ended")
 
-    async def _send(self, request: wire.Request[R]) -> R:
+    async def _send[
+        R: (wire.share_fetch.ShareFetchResponse, wire.share_acknowledge.ShareAcknowledgeResponse)
+    ](self, request: wire.Request[R]) -> R:
         """Send a request within this share session, and advance the share session's epoch.
 
         Any failure closes the share session, because the broker and the member may no longer agree

@@ -1,9 +1,8 @@
 """The interfaces between a connection and the SASL mechanisms."""
 
 from collections.abc import Awaitable, Callable, Generator
-from typing import Protocol, TypeVar
+from typing import Protocol
 
-T = TypeVar("T")
 Exchange = Generator[bytes, bytes]
 """An Exchange yields the client's SASL messages of one authentication, and is sent the broker's."""
 
@@ -11,7 +10,7 @@ Exchange = Generator[bytes, bytes]
 class BlockingCaller(Protocol):
     """Runs a function that may block, either directly or in a thread."""
 
-    def __call__(self, call: Callable[[], T], /) -> Awaitable[T]:
+    def __call__[T](self, call: Callable[[], T], /) -> Awaitable[T]:
         """Run `call`, and return its result."""
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from partitions.clients.registry.formats import avro_data
 from partitions.clients.registry.formats import avro_readers as readers
@@ -12,7 +12,6 @@ from partitions.clients.registry.formats.avro_readers import AvroReader
 from partitions.clients.registry.formats.avro_types import Type
 from partitions.clients.registry.formats.avro_writers import AvroWriter
 
-T = TypeVar("T")
 _PLAIN_WRITERS: Final = {
     "null": AvroWriter,
     "boolean": writers.BooleanWriter,

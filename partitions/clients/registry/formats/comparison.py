@@ -8,7 +8,7 @@ explicit stack, so chains of types may be long.
 
 from collections.abc import Callable, Generator, Hashable, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from partitions.clients.registry.formats.limits import REASONS_MAX, Budget
 
@@ -30,8 +30,7 @@ class Sides:
     lenient: bool = False
 
 
-T = TypeVar("T", bound=Hashable)
-Steps = Generator[tuple[T, T], Sequence[Break], list[Break]]
+type Steps[T: Hashable] = Generator[tuple[T, T], Sequence[Break], list[Break]]
 
 
 def compare[T: Hashable](

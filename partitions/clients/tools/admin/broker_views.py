@@ -8,7 +8,7 @@ controller and the voters.
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from metadata.cluster.acls import AclOperation
 from partitions.clients.kafka import (
@@ -31,7 +31,6 @@ from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.health_causes import MISSING_LISTENER, HealthCause
 
-T = TypeVar("T")
 ASK_S = 3.0
 """Each broker gets this many seconds to respond, at the default `--timeout`."""
 PROBE_S = 1.0
@@ -120,7 +119,7 @@ async def ask_brokers(
     """
     found: dict[Address, BrokerView | ClientError] = {}
 
-    async def ask(
+    async def ask[T](
         address: Address, work: connecting.Work[T], usual_s: float = ASK_S
     ) -> T | ClientError | None:
         limit_s = min(step_s(usual_s, client.timeout_s), until_s - client.network.now_s())

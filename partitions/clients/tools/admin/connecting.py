@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, 
 from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress
 from dataclasses import replace
 from functools import lru_cache
-from typing import Any, Concatenate, Final, ParamSpec, TypeVar
+from typing import Any, Concatenate, Final
 
 from partitions.clients.kafka import (
     NO_RETRY,
@@ -30,10 +30,7 @@ from partitions.clients.tools.target import Target, step_s
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 
-K = TypeVar("K")
-T = TypeVar("T")
-P = ParamSpec("P")
-Work = Callable[[Client, Address], Coroutine[Any, Any, T]]
+type Work[T] = Callable[[Client, Address], Coroutine[Any, Any, T]]
 """A coroutine function of this type sends requests to the broker at one address."""
 
 CLIENT_ID: Final = "quorate-cli"

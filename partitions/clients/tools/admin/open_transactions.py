@@ -4,7 +4,7 @@
 """
 
 from collections.abc import Callable, Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 from partitions.clients.kafka import Client, TopicPartition
 from partitions.clients.kafka.read_ends import ReadEnds, await_final_records
@@ -12,8 +12,6 @@ from partitions.clients.tools.admin.topic_partitions import TopicAndPartition
 from partitions.clients.tools.errors import Differs
 from partitions.clients.tools.notices import waiting
 from partitions.protocol.records.unpacking import ALL_TIMES
-
-P = TypeVar("P", bound=TopicAndPartition)
 
 _NAMED_MAX: Final = 10
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 from difflib import get_close_matches
 from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from metadata.cluster.decisions.delays import check_delay_topic
 from metadata.cluster.decisions.kinds import check_kind
@@ -41,7 +41,6 @@ from partitions.clients.tools.errors import SettingsRefused
 from partitions.clients.tools.registry_client.files import read_schema
 from partitions.clients.tools.registry_client.serdes import subject_and_version
 
-T = TypeVar("T")
 MISTAKES_MAX: Final = 20
 _DELAYS: Final = {"default_delay": DELAY_DEFAULT, "max_delay": DELAY_MAX}
 _OF_TOPICS: Final = ("partitions", "replication_factor", "config")
@@ -137,7 +136,7 @@ class _Table:
                 advice += "below `config`"
             self.refuse(key, f"unknown key; {advice}")
 
-    def get(self, key: str, default: T) -> T:
+    def get[T](self, key: str, default: T) -> T:
         value: T = self.values.get(key, default)
         if type(value) is type(default):
             return value

@@ -1,15 +1,11 @@
 """Validates or changes several declarations at the same time, as far as a quota allows."""
 
 from collections.abc import Awaitable, Callable, Collection
-from typing import TypeVar
 
 from partitions.clients.kafka import Client, ClientError
 from partitions.clients.tools.admin.connecting import for_each, required
 from partitions.clients.tools.errors import Failed
 from partitions.protocol.errors import ErrorCode
-
-K = TypeVar("K")
-T = TypeVar("T")
 
 
 async def for_all[K, T](

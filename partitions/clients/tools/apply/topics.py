@@ -4,7 +4,7 @@ and yields the changes to make. The cluster validates each change beforehand."""
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from metadata.cluster.feature_levels import DELAY_TOPICS
 from metadata.cluster.settings.delays import DELAY_TARGET
@@ -32,8 +32,6 @@ from partitions.clients.tools.apply.overlapping import for_all
 from partitions.clients.tools.errors import AlreadyExists, Failed
 from partitions.clients.tools.words import counted
 from partitions.protocol.errors import ErrorCode
-
-D = TypeVar("D", bound=DeclaredSettings)
 
 POLL_S: Final = 0.1
 LAG_S: Final = 5.0
@@ -94,7 +92,7 @@ class TopicComparison:
         for depth, some in enumerate(_by_depth(declared.topics)):
             yield from self._stage(f"topics {depth}", some, self._of_topic)
 
-    def _stage(
+    def _stage[D: DeclaredSettings](
         self, stage: str, some: Sequence[D], plan: Callable[[D], Awaitable[list[ApplyStep]]]
     ) -> list[ApplyStep]:
         """Plan and validate the changes of declarations that do not depend on each other."""

@@ -6,7 +6,7 @@ import ssl
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from http import HTTPStatus
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from urllib.parse import quote, urlencode
 
 import msgspec
@@ -38,7 +38,6 @@ from partitions.clients.tools.registry_client.connecting import (
 )
 from partitions.protocol.schemas import names
 
-T = TypeVar("T")
 MEDIA_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 NO_SUBJECT, NO_VERSION, NO_SCHEMA = 40401, 40402, 40403
 _DESCRIPTION: Final = re.compile(
@@ -289,7 +288,7 @@ class RegistryClient:
         path = path_of(*parts, permanent=permanent)
         return [self.ask(int, path, "DELETE")] if version else self.ask(list[int], path, "DELETE")
 
-    def ask(
+    def ask[T](
         self, kind: type[T], path: str, method: str = "GET", body: Mapping[str, Any] | None = None
     ) -> T:
         """Send a request, and decode its JSON response as `kind`. Raises Failed on any error.

@@ -13,13 +13,11 @@ from partitions.protocol import wire
 ROOT = Path(__file__).parents[4]
 
 PROGRAM = """\
-from typing import TypeVar, assert_type
+from typing import assert_type
 from partitions.protocol import wire
 from partitions.protocol.wire import fetch
 
-R = TypeVar("R", bound=wire.Response)
-
-def send(request: wire.Request[R], frame: bytes) -> R:
+def send[R: wire.Response](request: wire.Request[R], frame: bytes) -> R:
     return wire.decode_response(request.RESPONSE, 12, frame)[1]
 
 response = send(wire.metadata.MetadataRequest(topics=None), b"")

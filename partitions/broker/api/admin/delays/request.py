@@ -3,7 +3,7 @@ until they are due). The request may have to wait there for the disk, for a Raft
 records that are being delivered."""
 
 from collections.abc import Callable, Coroutine, Sized
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from metadata.cluster.errors import MetadataError
 from metadata.cluster.feature_levels import DELAY_TOPIC_STATE, require_level
@@ -30,10 +30,6 @@ _LOOK_AGAIN_US: Final = 10_000
 class _Response(Protocol):
     error_code: int
     error_message: str | None
-
-
-R = TypeVar("R", bound=_Response)
-T = TypeVar("T")
 
 
 def check_count(field: str, items: Sized, limit: int = RECORDS_MAX) -> None:
@@ -82,7 +78,7 @@ class DelayRequest:
         except MetadataError as error:
             raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, error.message) from None
 
-    def answer(self, body: R, work: Coroutine[object, None, None]) -> Answer[R]:
+    def answer[R: _Response](self, body: R, work: Coroutine[object, None, None]) -> Answer[R]:
         """Start the coroutine `work`, which fills in the response `body`, and return the possibly
         pending response. It is sent when `work` returns or raises an error, or when the request
         times out."""
@@ -112,7 +108,7 @@ class DelayRequest:
                 ErrorCode.REQUEST_TIMED_OUT, "the request has timed out or was cancelled"
             )
 
-    async def read(self, read: Callable[[], T]) -> T:
+    async def read[T](self, read: Callable[[], T]) -> T:
         """Call `read`, and repeat the call until it returns without having to wait for the disk."""
 
         async def attempt() -> T:

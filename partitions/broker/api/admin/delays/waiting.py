@@ -4,7 +4,7 @@ topic)."""
 
 from functools import partial
 from heapq import nlargest
-from typing import Final, TypeVar
+from typing import Final
 
 from partitions.broker.api.admin.delays.request import RECORDS_MAX, DelayRequest, check_count
 from partitions.broker.api.admin.services import AdminServices
@@ -19,8 +19,6 @@ from partitions.protocol.wire import cancel_delayed, describe_delays
 
 PAGE_BYTES: Final = 1024 * 1024
 REFUSED_SHOWN: Final = 100
-
-T = TypeVar("T")
 
 
 def describe(

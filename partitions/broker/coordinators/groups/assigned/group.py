@@ -10,7 +10,7 @@ from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 from math import inf
-from typing import Any, ClassVar, Generic, NamedTuple, Self, TypeVar
+from typing import Any, ClassVar, NamedTuple, Self
 
 from metadata.cluster.settings.groups.intervals import INTERVAL_MS, SMALL_GROUP_COST
 from partitions.broker.coordinators.groups.assigned import records
@@ -21,7 +21,6 @@ from partitions.broker.coordinators.groups.assigned.members import (
     Assignment,
     AssignmentPosition,
     MemberState,
-    S,
     Subscription,
 )
 from partitions.broker.coordinators.groups.assigned.reconciliation import reconcile
@@ -59,8 +58,6 @@ responses repeat the present assignment."""
 
 TopicIdOf = Callable[[str], bytes | None]
 """Returns the id for a topic's name, or None if there is no such topic."""
-R = TypeVar("R", bound=MemberHeartbeat)
-A = TypeVar("A", bound=HeartbeatAnswer)
 
 
 class _AssignorRun(NamedTuple):
@@ -68,7 +65,7 @@ class _AssignorRun(NamedTuple):
     partitions: int
 
 
-class AssignedGroup(ABC, Generic[S, R, A]):
+class AssignedGroup[S: Subscription, R: MemberHeartbeat, A: HeartbeatAnswer](ABC):
     """The state machine of one group whose partitions the broker assigns.
 
     A subclass for a kind of group chooses the types of subscriptions, requests and responses, and

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from dataclasses import dataclass
 from enum import IntEnum
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from partitions.broker.coordinators.groups.classic.members import size_of as protocols_size
 from raftlog.only_reads import only_reads
@@ -85,7 +85,6 @@ class Subscription:
 
 
 _NEW = ClassicProtocols(0, ())
-S = TypeVar("S", bound=Subscription)
 
 
 class AssignmentPosition(NamedTuple):

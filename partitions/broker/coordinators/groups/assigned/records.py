@@ -7,13 +7,13 @@ assignment, and for the topics that each regular expression matches.
 
 from collections.abc import Callable, Mapping, Sequence
 from enum import IntEnum
-from typing import Any, Generic, NamedTuple
+from typing import Any, NamedTuple
 
 from partitions.broker.coordinators.groups.assigned.members import (
     Assignment,
     AssignmentPosition,
     MemberState,
-    S,
+    Subscription,
     by_topic,
 )
 from partitions.broker.coordinators.runtime.record_codec import read_value
@@ -88,7 +88,7 @@ type Since = Mapping[tuple[Any, int], int]
 """The member epoch in which a member got each of its partitions."""
 
 
-class RecordLayout(NamedTuple, Generic[S]):
+class RecordLayout[S: Subscription](NamedTuple):
     """The record types and codecs with which one kind of group is stored."""
 
     group: KeyKind

@@ -8,7 +8,7 @@ the work of the group's leader, and needs the whole format.
 from collections.abc import Iterable, Mapping, Sequence
 from struct import Struct
 from struct import error as StructError
-from typing import Final, TypeVar
+from typing import Final
 
 from partitions.broker.coordinators.groups.classic.members import ClassicMember
 from partitions.broker.coordinators.runtime.state import BadRecord
@@ -21,7 +21,6 @@ CONSUMER: Final = "consumer"
 _VERSION: Final = Struct(">h")
 _VERSION_MAX: Final = 3
 _INT16, _INT32 = Struct(">h").unpack_from, Struct(">i").unpack_from
-_M = TypeVar("_M", bound=wire.Message)
 
 
 def decode_subscription(
@@ -66,7 +65,7 @@ def encode_assignment(partitions: Mapping[str, Sequence[int]]) -> bytes:
     return _VERSION.pack(0) + wire.encode_data(body, 0)
 
 
-def _decode[M: wire.Message](kind: type[_M], data: bytes) -> _M:
+def _decode[M: wire.Message](kind: type[M], data: bytes) -> M:
     """Decode a structure that begins with its version. Newer versions only append fields, so they
     are read as the newest known one."""
     if len(data) < _VERSION.size:

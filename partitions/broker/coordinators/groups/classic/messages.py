@@ -4,7 +4,7 @@ records to write, and descriptions."""
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from partitions.protocol.errors import ErrorCode
 
@@ -15,13 +15,10 @@ UNKNOWN_MEMBER = ""
 """A client sends this member id until the group has given it one."""
 
 
-_A_contra = TypeVar("_A_contra", contravariant=True)
-
-
-class Requester(Protocol[_A_contra]):
+class Requester[A](Protocol):
     """A client that waits for a JoinGroup or SyncGroup response."""
 
-    def answered(self, answer: _A_contra) -> None:
+    def answered(self, answer: A) -> None:
         """Send the response to the waiting client. This is called once for each request."""
 
 

@@ -40,7 +40,7 @@ from enum import Enum, IntEnum, auto
 from functools import partial
 from itertools import groupby
 from operator import attrgetter, itemgetter
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from partitions.broker.coordinators.groups.share.traffic import ShareTraffic
 from partitions.protocol.errors import ErrorCode, KafkaError
@@ -233,7 +233,6 @@ _Part = tuple[int, int, Callable[[_Range], _Range]]
 """A change of state: first offset, last offset, and a function from the old state to the new."""
 _TYPES = frozenset(AcknowledgeType)
 _FIRST = attrgetter("first")
-_Records = TypeVar("_Records", _Range, StateBatch)
 
 
 class _Index:
@@ -848,9 +847,9 @@ def _changed(ranges: Iterable[_Range], parts: Iterable[_Part]) -> Iterator[_Rang
             yield each._replace(first=at)
 
 
-def _merged[Records: (_Range, StateBatch)](ranges: Iterable[_Records]) -> list[_Records]:
+def _merged[Records: (_Range, StateBatch)](ranges: Iterable[Records]) -> list[Records]:
     """Merge adjacent ranges of offsets that have the same delivery state."""
-    found: list[_Records] = []
+    found: list[Records] = []
     for each in ranges:
         if found and found[-1][2:] == each[2:] and found[-1].last + 1 == each.first:
             found[-1] = found[-1]._replace(last=each.last)

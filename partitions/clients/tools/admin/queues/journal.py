@@ -13,7 +13,7 @@ GROUP:PAGE.
 
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from partitions.clients.kafka import (
     Client,
@@ -34,8 +34,6 @@ from partitions.protocol.records.unsent import (
     page_name,
     surviving,
 )
-
-R = TypeVar("R", bound=wire.Response)
 
 SESSION_MS: Final = 120_000
 REBALANCE_MS: Final = (100, 1_000, 30_000)
@@ -214,7 +212,7 @@ class ReplayJournal:
                 CoordinatorDestination(self._group), request, version=range(3, 6)
             )
 
-    async def _ask(
+    async def _ask[R: wire.Response](
         self, group: str, request: wire.Request[R], versions: range, held_s: float = 0
     ) -> R:
         to = CoordinatorDestination(group)
