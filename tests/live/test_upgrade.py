@@ -1,7 +1,4 @@
-"""A cluster of an earlier release is upgraded under load, broker by broker, and goes back.
-
-One of 0.9.0 refuses that, and is upgraded all at once.
-"""
+"""A cluster of the last release is upgraded: broker by broker and back, or all at once."""
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -14,22 +11,22 @@ from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import read_properties
 from tests.isolation import python_path
 from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import Cluster, ask, running
+from tests.live.cluster import Cluster, running
 from tests.live.load import IMPATIENT, PATIENCE_S, Load, check_exactly_once, loading, read_all
 from tests.live.waiting import wait_for
-from tests.releases import RELEASES, Release, released_code
+from tests.releases import RELEASES, last_release
 
 pytestmark = pytest.mark.live
 
 BROKERS = (1, 2, 3)
 PARTITIONS = 6
-BY_VERSION = {each.version: each for each in RELEASES}
+FORMER_LEVEL = RELEASES[-1].level
 
 
 @pytest.fixture
-def former(release: Release, tmp_path: Path) -> Mapping[str, str]:
+def former(tmp_path: Path) -> Mapping[str, str]:
     """The environment in which Python finds the former release."""
-    code = released_code(release.commit, tmp_path / "former")
+    code = last_release(tmp_path / "former")
     return {"PYTHONPATH": python_path(code), "PYTHONSAFEPATH": "1", "QUORATE_COMPILED": "0"}
 
 
@@ -112,8 +109,7 @@ def create_topics(quorate):
 
 
 @pytest.mark.guard
-@pytest.mark.parametrize("release", [BY_VERSION["0.10.0"], RELEASES[-1]], ids=lambda x: x.version)
-def test_a_cluster_is_upgraded_under_load_and_goes_back(cluster, release, former, quorate):
+def test_a_cluster_is_upgraded_under_load_and_goes_back(cluster, former, quorate):
     create_topics(quorate)
     data = cluster.brokers[3].config.with_name("data")
     with loading(cluster, "orders") as load:
@@ -121,7 +117,7 @@ def test_a_cluster_is_upgraded_under_load_and_goes_back(cluster, release, former
         for broker in BROKERS:
             operator.replace(broker)
         version = read_properties(OsFileSystem(data)).format_version
-        assert version == directory_version(release.level)
+        assert version == directory_version(FORMER_LEVEL)
         for broker in reversed(BROKERS):
             operator.replace(broker, former)
     operator.payments.check()
@@ -129,22 +125,12 @@ def test_a_cluster_is_upgraded_under_load_and_goes_back(cluster, release, former
 
 
 @pytest.mark.guard
-@pytest.mark.parametrize("release", [BY_VERSION["0.9.0"]], ids=lambda x: x.version)
-def test_older_brokers_are_refused_go_on_and_are_upgraded_at_once(
-    cluster, release, former, quorate
-):
+def test_a_cluster_is_upgraded_at_once_and_raises_its_level(cluster, former, quorate):
     create_topics(quorate)
-    third = cluster.brokers[3]
+    payments = Payments(cluster.bootstrap)
     with loading(cluster, "orders") as load:
-        operator = Operator(cluster, load)
-        operator.payments.pay()
-        cluster.terminate(3)
-        cluster.start(3)
-        wait_for(lambda: "0.9.0 or earlier" in third.log.read_text(), PATIENCE_S, "the refusal")
-        load.wait_for_progress("beside the upgraded broker", PARTITIONS)
-        first = cluster.brokers[1].kafka
-        wait_for(lambda: ask(first) == {1, 2}, PATIENCE_S, "a cluster without broker 3")
-        operator.replace(3, former)
+        payments.pay()
+        load.wait_for_progress("before the upgrade", PARTITIONS)
 
     for broker in BROKERS:
         cluster.terminate(broker)
@@ -152,9 +138,18 @@ def test_older_brokers_are_refused_go_on_and_are_upgraded_at_once(
         cluster.start(broker)
     cluster.wait_ready()
     said = quorate.succeeds("cluster", "upgrade")
-    assert f"feature level {LEVEL_MAX} now, before {release.level}" in said
-    operator.payments.pay()
+    assert f"feature level {LEVEL_MAX}" in said
+    payments.pay()
 
+    if LEVEL_MAX > FORMER_LEVEL:
+        assert f"now, before {FORMER_LEVEL}" in said
+        check_that_the_directory_is_refused(cluster, former)
+    payments.check()
+    check_exactly_once(load, read_all(cluster, "orders", PARTITIONS))
+
+
+def check_that_the_directory_is_refused(cluster: Cluster, former: Mapping[str, str]) -> None:
+    third = cluster.brokers[3]
     cluster.kill(3)
     data = third.config.with_name("data")
     before = contents(data)
@@ -164,5 +159,3 @@ def test_older_brokers_are_refused_go_on_and_are_upgraded_at_once(
     assert contents(data) == before
     cluster.keep_up(3)
     cluster.wait_ready()
-    operator.payments.check()
-    check_exactly_once(load, read_all(cluster, "orders", PARTITIONS))

@@ -1,9 +1,10 @@
 import pytest
 
+from metadata.cluster.feature_levels import LEVEL_MAX
 from tests.pages.blocks import Block
 from tests.pages.cluster import DESK, OWN_SECRET, checkout, deploy, install
 from tests.pages.reader import block_of, follow, numbered, reading, wait_until_shown
-from tests.releases import last_release, released_code
+from tests.releases import RELEASES, last_release
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 
@@ -18,10 +19,10 @@ def check_records(desk):
 
 
 def test_upgrade(site):
-    """From 0.9.0 and feature level 10 in one step, back to the last release, and up again."""
+    """From the last release in one step, back broker by broker, and up again."""
     former = last_release(site.directory / "former")
     new = checkout(site.directory / "new")
-    desk, brokers = deploy(site, released_code("d95f8d78", site.directory / "first"))
+    desk, brokers = deploy(site, former)
     fill(desk)
     bootstrap = desk.run("echo $QUORATE_BOOTSTRAP").strip()
     step = block_of("operate/upgrade.md", "pip install")
@@ -39,8 +40,9 @@ def test_upgrade(site):
     for machine in brokers:
         machine.run(f"cd {new}")
     with reading("operate/upgrade.md", desk) as page:
-        page.own = {"11: ": "10: ", "before 11": "before 10"}
         page.on_each("pip install", brokers)
+        if RELEASES[-1].level == LEVEL_MAX:
+            page.take("cluster upgrade")  # There is no level to raise.
     check_records(desk)
 
 

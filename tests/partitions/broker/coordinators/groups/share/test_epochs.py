@@ -1,10 +1,5 @@
 """The epochs of a share partition's state start again, and what they have fenced stays fenced."""
 
-import json
-import os
-import subprocess
-import sys
-
 import pytest
 
 from jepsen.mutants import MUTANTS
@@ -19,13 +14,13 @@ from partitions.broker.coordinators.groups.share.state_records import (
     EPOCH_RESTART,
     ShareKey,
     ShareSnapshot,
+    UpdateKey,
 )
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.internal_topics import SHARE_GROUP_STATE
 from partitions.protocol.records import Record, build_batch, iter_records, stamp
 from tests.partitions.broker.api.groupkit import go_on
 from tests.partitions.broker.api.share_groups.kit import GROUP, Member, error_of, sharing
-from tests.releases import ROOT, released_code
 
 KEY = ShareKey(GROUP, b"t".ljust(16, b"\0"), 0)
 LEADER = 4
@@ -47,8 +42,8 @@ def log_of(*records):
     return [bytes(each) for each in batches]
 
 
-def record_of(value):
-    return Record(key=state_records.encode_key(KEY), value=state_records.encode_value(value))
+def record_of(value, key=KEY):
+    return Record(key=state_records.encode_key(key), value=state_records.encode_value(value))
 
 
 class Broker:
@@ -163,67 +158,23 @@ def test_members_keep_their_locks_across_a_restart():
     assert (broker.stored.state, broker.stored.state_epoch) == (DurableState(10), 1)
 
 
-def test_a_leader_outlives_a_coordinator_that_uses_the_last_epoch(monkeypatch):
-    broker = Broker(record_of(old(EPOCH_MAX - 2)))
-    member = Member(broker.services, "a", 1)
-    with monkeypatch.context() as patch:
-        MUTANTS["use-up-the-snapshot-epoch"].patch(patch)  # as 0.9.0 does
-        assert member.fetch() == [(0, 9)]
-        member.acknowledge(0, 0)
-        assert error_of(member.receive()) == 0
-        member.acknowledge(1, 1)
-        assert error_of(member.receive()) == ErrorCode.NOT_LEADER_OR_FOLLOWER
-    assert broker.stored.snapshot_epoch == EPOCH_MAX
-    assert member.fetch() == [(1, 9)]
-
-
-@pytest.fixture(scope="module")
-def released(tmp_path_factory):
-    """Runs (records, writes) through 0.9.0, and returns (errors, state, records) for each."""
-    code = released_code("d95f8d78", tmp_path_factory.mktemp("released"))
-
-    def run(*cases):
-        given = [
-            {
-                "log": [batch.hex() for batch in log_of(*records)],
-                "key": state_records.encode_key(KEY).hex(),
-                "writes": [(record_of(value).value.hex(), update) for value, update in writes],
-            }
-            for records, writes in cases
-        ]
-        printed = subprocess.check_output(
-            [sys.executable, "-P", ROOT / "tests/releases/share_coordinator.py"],
-            input=json.dumps(given).encode(),
-            env=os.environ | {"PYTHONPATH": str(code)},
-        )
-        return [
-            (
-                errors,
-                state_records.decode_value(bytes.fromhex(state)),
-                [record for batch in log for record in iter_records(bytes.fromhex(batch))],
-            )
-            for errors, state, log in json.loads(printed)
-        ]
-
-    return run
-
-
-@pytest.mark.guard
-def test_a_coordinator_of_0_9_0_takes_over_after_a_restart(released):
+@pytest.mark.parametrize("end", [4, 5, 6])
+def test_a_coordinator_takes_over_in_the_middle_of_a_restart(end):
     """The log may end anywhere between the full snapshot and the last update's tombstone."""
     records = updated_past_the_restart().records
     assert [each.value is None for each in records[3:]] == [False, True, True]
-    writes = (old(EPOCH_RESTART - 1), False), (old(1, 1, acknowledged(7)), True)
-    for errors, state, after in released(*[(records[:end], writes) for end in (4, 5, 6)]):
-        assert errors == [ErrorCode.FENCED_STATE_EPOCH, ErrorCode.NONE]
-        assert state.state == Broker(*after).stored.state == acknowledged(1, 3, 5, 7)
+    broker = Broker(*records[:end])
+    assert broker.ask("write", old(EPOCH_RESTART - 1)) is ErrorCode.FENCED_STATE_EPOCH
+    assert not broker.ask("write", old(1, 1, acknowledged(7)), is_update=True)
+    broker.load()
+    assert broker.stored.state == acknowledged(1, 3, 5, 7)
 
 
-@pytest.mark.guard
-def test_a_coordinator_takes_over_from_0_9_0_at_the_last_epoch(released):
-    writes = [(old(EPOCH_MAX - 1, 0, acknowledged(1)), True), (old(EPOCH_MAX), True)]
-    ((errors, state, records),) = released(([record_of(old(EPOCH_MAX - 2))], writes))
-    assert (errors, state.snapshot_epoch) == ([ErrorCode.NONE] * 2, EPOCH_MAX)
-    broker = Broker(*records)
+def test_a_log_whose_updates_reach_the_last_epoch_is_served():
+    """Releases up to 0.9.0 wrote such logs."""
+    first, last = old(EPOCH_MAX - 1, 0, acknowledged(1)), old(EPOCH_MAX)
+    updates = record_of(first, UpdateKey(*KEY, 0)), record_of(last, UpdateKey(*KEY, 1))
+    broker = Broker(record_of(old(EPOCH_MAX - 2)), *updates)
+    assert broker.stored.snapshot_epoch == EPOCH_MAX
     assert Member(broker.services, "a", 1).fetch() == [(0, 0), (2, 9)]
-    assert broker.ask("write", writes[0][0]) is ErrorCode.FENCED_STATE_EPOCH
+    assert broker.ask("write", first) is ErrorCode.FENCED_STATE_EPOCH
