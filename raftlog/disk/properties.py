@@ -17,7 +17,7 @@ and, since format.version=3, drawn anew by each formatting (see `raftlog.disk.kn
 
     formatting=<32 hexadecimal digits>
 
-format.version=4 to 9 have the same keys. They are markers (`mark_directory`): an application sets
+format.version=4 to 10 have the same keys. They are markers (`mark_directory`): an application sets
 one before it writes formats that earlier releases would take for damage, so that these refuse the
 directory and leave it intact.
 
@@ -60,7 +60,7 @@ it was formatted. All new directories have it."""
 UPGRADED_VERSION: Final = 4
 """From this `format.version` on, `meta.properties` gets no new keys. Such a version only makes
 earlier releases refuse a data directory whose files they cannot read."""
-VERSION_MAX: Final = 9
+VERSION_MAX: Final = 10
 DIRECTORY_ID_BYTES: Final = 16
 FILE_BYTES_MAX: Final = 256 * 1024
 NODE_ID_MAX: Final = 2**31 - 1

@@ -127,7 +127,7 @@ def test_a_broker_has_everything_before_and_after_the_upgrade(commit: str, tmp_p
         if broker.level < LEVEL_MAX:
             assert f"level {LEVEL_MAX} now, before {broker.level}" in said
         process.kill()
-    assert "format.version=9" in (broker.data / "meta.properties").read_text()
+    assert "format.version=10" in (broker.data / "meta.properties").read_text()
     with broker.running(written["time"] + PATIENCE_S):
         check_contents(broker, written)
         continue_work(broker, written)

@@ -176,7 +176,7 @@ def test_a_mutant_that_marks_later_is_caught(mutant, story, monkeypatch):
 
 def test_every_level_has_a_version_that_this_release_reads():
     found = [directory_version(level) for level in range(1, LEVEL_MAX + 1)]
-    assert found == [0, 0, 0, 0, 4, 4, 4, 5, 6, 7, 8, 9]
+    assert found == [0, 0, 0, 0, 4, 4, 4, 5, 6, 7, 8, 9, 10]
     assert directory_version(LEVEL_MAX) == VERSION_MAX
 
 

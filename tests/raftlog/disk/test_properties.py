@@ -83,7 +83,7 @@ def test_an_unformatted_directory() -> None:
 @pytest.mark.parametrize(
     ("old", "new", "reason"),
     [
-        ("format.version=1", "format.version=10", "format.version is '10'"),
+        ("format.version=1", "format.version=11", "format.version is '11'"),
         ("format.version=1", "format.version=2", "recovery is missing"),
         ("node.id=3", "node.id=three", "three"),
         ("node.id=3", "node.id=-1", "node id -1"),
