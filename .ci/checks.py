@@ -76,8 +76,7 @@ def shared_name(step: str) -> str:
 
 def usable_cores() -> int:
     """Those that this process may run on, within a container's quota, and with 1 GiB for each."""
-    affinity = getattr(os, "sched_getaffinity", None)  # A Mac has none.
-    limits = [len(affinity(0)) if affinity else os.cpu_count() or 1]
+    limits = [os.process_cpu_count() or 1]
     limits.append(os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >> 30)
     for names in (["cpu.max"], ["cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us"]):
         with suppress(OSError, ValueError):  # No quota is "max", or -1.

@@ -36,7 +36,7 @@ sooner brokers answer, so that more requests are no more messages."""
 
 def bench_workers() -> None:
     """Medians of several rounds, in which the numbers of workers take turns."""
-    cores = os.cpu_count() or 1
+    cores = os.process_cpu_count() or 1
     say("machine", cores=cores, load_before=os.getloadavg()[0])
     found: dict[tuple[str, int], list[dict[str, float]]] = {}
     for _ in range(ROUNDS):

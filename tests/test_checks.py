@@ -270,9 +270,8 @@ def test_processes_follow_the_cores(cores, live, monkeypatch) -> None:
     assert [sum(x.startswith(name) for x in steps) for name in ("sim", "live")] == [cores, live]
 
 
-def test_cores_are_counted_on_a_mac(monkeypatch) -> None:
-    monkeypatch.delattr("os.sched_getaffinity", raising=False)
-    monkeypatch.setattr("os.cpu_count", lambda: 1)
+def test_only_the_cores_that_the_process_may_use_are_counted(monkeypatch) -> None:
+    monkeypatch.setattr("os.process_cpu_count", lambda: 1)
     assert runpy.run_path(str(SCRIPTS / "checks.py"))["usable_cores"]() == 1
 
 

@@ -234,7 +234,7 @@ def main(rows: tuple[str, ...], results: Path, **given: Any) -> None:
     os.environ["PYTHONDONTWRITEBYTECODE"] = ""  # every round starts a client
     options, names = Options(**given), [name for name in ROWS if name in (rows or BY_DEFAULT)]
     about = (
-        f"Commit {builds.commit()} on {len(os.sched_getaffinity(0))} cores; medians of "
+        f"Commit {builds.commit()} on {os.process_cpu_count()} cores; medians of "
         f"{options.rounds} trials of {options.round_s:g} s, and at fixed rates "
         f"{options.steady_rounds} of {options.steady_s:g} s; {options.warm_up_s:g} s of load to "
         f"warm up Kafka. {builds.RELEASE} is the last release.\n{builds.about_python()}"

@@ -68,7 +68,7 @@ def main(rows: tuple[str, ...], **sizes: Any) -> None:
     os.environ["PYTHONDONTWRITEBYTECODE"] = ""  # starts are measured with compiled modules
     wanted, report = Sizes(**sizes), Report()
     _check_space(rows or tuple(ROWS), wanted)
-    click.echo(f"{os.cpu_count()} cores, load of the machine: {os.getloadavg()[0]:.1f}")
+    click.echo(f"{os.process_cpu_count()} cores, load of the machine: {os.getloadavg()[0]:.1f}")
     measured = [measure_row(row, ROWS[row].measure, wanted, report) for row in rows or ROWS]
     if not rows:
         report.note("everything else is to be no worse: make bench")

@@ -174,7 +174,7 @@ def main(name: str, kind: str, rounds: int, scale: float) -> None:
             registry = json.loads((directory / READY_FILE).read_text())["schema_registry"]
             where = {"QUORATE_BOOTSTRAP": cluster.bootstrap, "QUORATE_SCHEMA_REGISTRY": registry}
             shell = BenchShell(directory, environment | where | {"PYTHONUNBUFFERED": ""})
-            click.echo(f"The set {name}, {kind}, on {os.cpu_count()} cores:\n")
+            click.echo(f"The set {name}, {kind}, on {os.process_cpu_count()} cores:\n")
             click.echo("| Command | Records | CPU time | Peer | Its CPU time | Ratio |")
             click.echo("|---|---|---|---|---|---|")
             for size, most in COUNTS.items():

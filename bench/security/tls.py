@@ -23,7 +23,7 @@ CONNECTIONS = 1000
 
 def bench_tls() -> None:
     """Medians of several rounds in turn, and the time for a thousand connections."""
-    say("machine", cores=os.cpu_count(), load_before=os.getloadavg()[0])
+    say("machine", cores=os.process_cpu_count(), load_before=os.getloadavg()[0])
     with tempfile.TemporaryDirectory(prefix="quorate-bench-") as directory:
         cluster = Secured(Path(directory))
         try:

@@ -43,7 +43,7 @@ def main(rows: tuple[str, ...], **given: Any) -> None:
     needed = 2 * sizes.gb * GB * ("replica" in rows) + SPARE_BYTES
     if needed > shutil.disk_usage(tempfile.gettempdir()).free:
         raise click.ClickException(f"this needs {needed / GB:.0f} GB: set TMPDIR, or lower GB")
-    click.echo(f"{os.cpu_count()} cores, load of the machine: {os.getloadavg()[0]:.1f}")
+    click.echo(f"{os.process_cpu_count()} cores, load of the machine: {os.getloadavg()[0]:.1f}")
     measured = [measure_row(row, ROWS[row], sizes, report) for row in rows]
     click.echo("\n".join(["", f"{'':<58} {'measured':>8} {'':<5} wanted", *report.lines]))
     if not all(measured):

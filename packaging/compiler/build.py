@@ -174,9 +174,8 @@ def _units(folder: Path) -> dict[str, tuple[str, ...]]:
 
 def _cores() -> int:
     """Return how many compilers may run at once, within a container's memory limit."""
-    usable = getattr(os, "sched_getaffinity", None)
     fitting = [max(1, size // JOB_BYTES) for size, _ in cgroup_memory_limits()]
-    return min(JOBS_MAX, len(usable(0)) if usable else os.cpu_count() or 1, *fitting)
+    return min(JOBS_MAX, os.process_cpu_count() or 1, *fitting)
 
 
 def link(folder: Path, library: Path) -> None:

@@ -69,7 +69,7 @@ def _run_many(given: argparse.Namespace) -> int:
     run_many(
         range(given.first + summary.seeds, given.first + given.seeds),
         seconds=given.seconds,
-        processes=given.processes or os.cpu_count() or 1,
+        processes=given.processes or os.process_cpu_count() or 1,
         on_progress=on_progress,
         summary=summary,
     )

@@ -144,7 +144,7 @@ def simulate(
         for name in faults
         for each in ([workload] if workload else default_workloads(name, number))
     )
-    processes = processes or os.cpu_count() or 1
+    processes = processes or os.process_cpu_count() or 1
     count = None
     if time_limit_s is None:
         listed = list(plans)

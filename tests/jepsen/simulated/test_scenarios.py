@@ -45,7 +45,7 @@ def test_a_seed_of_each() -> None:
         SimulationPlan(each, name, 1) for name in SCENARIOS for each in default_workloads(name)
     ]
     digests = set()
-    for outcome in sweep(plans, os.cpu_count() or 1):
+    for outcome in sweep(plans, os.process_cpu_count() or 1):
         assert outcome.verdict.valid, (outcome.plan.command(), outcome.verdict.anomalies)
         digests.add(outcome.digest)
         if outcome.plan.faults not in MAJORITY_LOST:
@@ -60,7 +60,7 @@ def test_the_faults_that_no_scenario_has() -> None:
     plans = [SimulationPlan("queue", name, SEED) for name in SCENARIOS if name != "swarm"]
     aimed = {step.fault.partition(":")[0] for plan in plans for _, step in plan.steps()}
     left = [SimulationPlan("queue", (name,), SEED) for name in FAULTS if name not in aimed]
-    for outcome in sweep(left, os.cpu_count() or 1):
+    for outcome in sweep(left, os.process_cpu_count() or 1):
         assert outcome.verdict.valid, (outcome.plan.command(), outcome.verdict.anomalies)
         met = {row["fault"] for row in outcome.verdict.figures["availability"]}
         assert met == {outcome.plan.name}

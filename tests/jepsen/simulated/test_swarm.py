@@ -167,7 +167,7 @@ def test_fixed_seeds(seeds):
     """`make swarm` takes fresh ones."""
     failures = [
         f"{outcome.plan.command()}: {outcome.verdict.anomalies}"
-        for outcome in sweep([plan_of(seed) for seed in seeds], os.cpu_count() or 1)
+        for outcome in sweep([plan_of(seed) for seed in seeds], os.process_cpu_count() or 1)
         if not outcome.verdict.valid
     ]
     assert not failures, "\n".join(failures)

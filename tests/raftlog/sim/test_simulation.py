@@ -50,7 +50,7 @@ def show(summary: Summary) -> None:
 @pytest.mark.sim
 @pytest.mark.guard
 def test_a_hundred_seeds_hold_every_invariant_and_reach_every_path() -> None:
-    processes = os.cpu_count() or 1
+    processes = os.process_cpu_count() or 1
     seeds = [*range(1, 100), FOLLOWS_A_LEASE]
     summary = run_many(seeds, seconds=5, processes=processes, on_progress=show)
     summary = run_many([FILLS_A_DISK], seconds=10, summary=summary)

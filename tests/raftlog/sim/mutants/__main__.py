@@ -21,7 +21,7 @@ def main(arguments: list[str] | None = None) -> int:
     )
     parser.add_argument("names", nargs="*", choices=[[], *MUTANTS], help="default: all")
     parser.add_argument("--seeds", type=int, default=SEEDS_MAX, help="how many each may survive")
-    parser.add_argument("--processes", type=int, default=os.cpu_count() or 1)
+    parser.add_argument("--processes", type=int, default=os.process_cpu_count() or 1)
     parser.add_argument("--seen", action="store_true", help="print what belongs into `seen.py`")
     given = parser.parse_args(arguments)
     names = given.names or list(MUTANTS)
