@@ -320,7 +320,7 @@ class Broker:
             image=image,
         )
         self._make_watches(host.transport)
-        self.services = self._make_services(host.budget_bytes)
+        self.services = self._make_services(host.budget_bytes, host.memory_bytes)
         self.sessions = self.services.for_sessions()
         self._group_sources = GroupSourceWatch(
             reactor=self.engine.reactor,
@@ -401,7 +401,7 @@ class Broker:
         for coordinators in self.services.coordinators.all:
             coordinators.start_new_term = lambda group: start_new_term(engine, engine.groups[group])
 
-    def _make_services(self, budget_bytes: int) -> BrokerServices:
+    def _make_services(self, budget_bytes: int, memory_bytes: int) -> BrokerServices:
         reactor, live, image, control = self.engine.reactor, self.live, self._image, self.control
         group_settings = coordinator_settings(live, image)
         coordinators = BrokerCoordinators(
@@ -438,6 +438,7 @@ class Broker:
             listeners=sasl_rules(self._settings, reactor, image),
             store_view=self.store_copy.view,
             budget_bytes=budget_bytes,
+            memory_bytes=memory_bytes,
         )
 
     def _replica(self, group: int) -> PartitionReplica | None:

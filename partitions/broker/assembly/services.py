@@ -23,6 +23,7 @@ from partitions.broker.api.admin.new_delay_topics import NewDelayTopics
 from partitions.broker.api.admin.services import AdminServices
 from partitions.broker.api.admin.store_quorum import StoreQuorumView
 from partitions.broker.api.consumer_groups.services import GroupServices
+from partitions.broker.api.data.deferred_batches import DeferredBatches
 from partitions.broker.api.data.delay_topic_rules import DelayTopicRules
 from partitions.broker.api.data.deliveries import DelayedDeliveries
 from partitions.broker.api.data.fetch_sessions import FetchSessions
@@ -390,10 +391,11 @@ class BrokerServices:
         listeners: Mapping[str, SaslRules],
         store_view: Callable[[], StoreQuorumView | None],
         budget_bytes: int = sys.maxsize,
+        memory_bytes: int = sys.maxsize,
     ) -> None:
         """`listeners` has the SASL rules of the listeners that require authentication.
         `budget_bytes` limits the memory for unsent responses, and separately that for waiting Fetch
-        requests."""
+        requests. `memory_bytes` is the limit of the whole process."""
         self.settings = settings = ApiSettings(live)
         authorizer = _authorizer(live, image)
         self.access = access = Access(authorizer, AuditLog(reactor), boundary_of(reactor))
@@ -450,6 +452,7 @@ class BrokerServices:
             quotas=quotas,
             admission=coordinators.admission,
             fetch_sessions=FetchSessions(reactor, settings),
+            deferred_batches=DeferredBatches(memory_bytes),
             schemas=schemas,
         )
         self.for_discovery = DiscoveryServices(

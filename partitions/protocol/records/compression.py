@@ -1,15 +1,19 @@
 """Compresses the records of a batch, and decompresses them with a size limit.
 
 Compressed data is untrusted. So every decompression has an output limit, and memory grows with the
-actual output, not with the size that a length field claims. The libraries are imported when a codec
-is first used, because a broker that only stores and forwards batches needs none.
+actual output, not with the size that a length field claims. The output is in memory only once: it
+is collected in a `BytesIO`, which hands over its bytes without a copy.
+
+The libraries are imported when a codec is first used, because a broker that only stores and
+forwards batches needs none. zstd comes from cramjam, since `compression.zstd` is missing in a
+Python that was built without libzstd.
 """
 
-import mmap
 import struct
 import zlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from enum import IntEnum
+from io import SEEK_END, BytesIO
 
 from partitions.protocol.errors import ErrorCode, KafkaError
 from partitions.protocol.records.expansion import of_gzip, of_lz4, of_snappy, of_zstd
@@ -22,8 +26,9 @@ _GZIP_WINDOW_BITS = 31
 _GZIP_MEMBERS_MAX = 16
 _TINY_BYTES, _TINY_OUTPUT_BYTES = 1024, 32 * 1024
 """Tiny zstd data first gets a small buffer, as clearing a whole block would double its time."""
-_ZEROED_BYTES_MAX = 2 * 1024 * 1024
-"""A larger buffer for output is mapped, so that only the part that is written takes memory."""
+_PIECE_BYTES = 256 * 1024
+"""gzip and LZ4 are decompressed in pieces of this size, or of the input's if that is larger,
+because zlib copies the remaining input for each piece."""
 _SNAPPY_RATIO_MAX = 32
 """A snappy block that claims to expand by more than this factor is rejected as corrupt. In valid
 data, three bytes yield at most 64 (snappy's format description, section 2.2)."""
@@ -111,29 +116,56 @@ def _bounded_identity(data: Buffer, max_bytes: int) -> Buffer:
     return data
 
 
+def _joined(codec: str, pieces: Iterator[bytes], max_bytes: int) -> bytes:
+    out = BytesIO(next(pieces, b""))
+    out.seek(0, SEEK_END)
+    while out.tell() <= max_bytes:
+        piece = next(pieces, None)
+        if piece is None:
+            return out.getvalue()
+        out.write(piece)
+    raise _too_large(codec, max_bytes)
+
+
+def _filled(size: int, decompress_into: Callable[[Buffer, Buffer], int], data: Buffer) -> bytes:
+    """Decompress into a buffer of `size` bytes, of which only the written pages take memory."""
+    out = BytesIO(bytes(size))
+    with out.getbuffer() as view:
+        used = decompress_into(data, view)
+    out.truncate(used)
+    return out.getvalue()
+
+
+def _piece_bytes(data: Buffer, max_bytes: int) -> int:
+    return min(max(_PIECE_BYTES, len(data)), max_bytes + 1)
+
+
 def _gzip_compress(data: Buffer, level: int) -> Buffer:
     compressor = zlib.compressobj(level, wbits=_GZIP_WINDOW_BITS)
     return compressor.compress(data) + compressor.flush()
 
 
 def _gzip_decompress(data: Buffer, max_bytes: int) -> Buffer:
+    return _joined("gzip", _gzip_pieces(data, _piece_bytes(data, max_bytes)), max_bytes)
+
+
+def _gzip_pieces(data: Buffer, piece_bytes: int) -> Iterator[bytes]:
     """Decompress one or more gzip members (RFC 1952, section 2.2). Their number is limited, because
     each costs a copy of the remaining input."""
-    out = b""
-    rest: Buffer = data
     for _ in range(_GZIP_MEMBERS_MAX):
         member = zlib.decompressobj(wbits=_GZIP_WINDOW_BITS)
-        try:
-            out += member.decompress(rest, max_bytes - len(out) + 1)
-        except zlib.error as error:
-            raise _corrupt("gzip", error) from None
-        if len(out) > max_bytes:
-            raise _too_large("gzip", max_bytes)
-        if not member.eof:
-            raise _corrupt("gzip", "it ends too early")
-        rest = member.unused_data
-        if not rest:
-            return out
+        while not member.eof:
+            try:
+                piece = member.decompress(data, piece_bytes)
+            except zlib.error as error:
+                raise _corrupt("gzip", error) from None
+            if not piece and not member.eof:
+                raise _corrupt("gzip", "it ends too early")
+            data = member.unconsumed_tail
+            yield piece
+        data = member.unused_data
+        if not data:
+            return
     raise _corrupt("gzip", f"more than {_GZIP_MEMBERS_MAX} members")
 
 
@@ -157,7 +189,10 @@ def _snappy_decompress(data: Buffer, max_bytes: int) -> Buffer:
     view = memoryview(data)
     if bytes(view[: len(_XERIAL_MAGIC)]) != _XERIAL_MAGIC:
         return _snappy_block(view, max_bytes)
-    blocks = []
+    return _joined("snappy", _snappy_blocks(view, max_bytes), max_bytes)
+
+
+def _snappy_blocks(view: memoryview, max_bytes: int) -> Iterator[bytes]:
     position = _XERIAL_HEAD.size
     if position > len(view):
         raise _corrupt("snappy", "its header is cut off")
@@ -169,9 +204,9 @@ def _snappy_decompress(data: Buffer, max_bytes: int) -> Buffer:
         position = start + size
         if size < 0 or position > len(view):
             raise _corrupt("snappy", f"a block of {size} bytes does not fit")
-        blocks.append(_snappy_block(view[start:position], max_bytes))
-        max_bytes -= len(blocks[-1])
-    return b"".join(blocks)
+        block = _snappy_block(view[start:position], max_bytes)
+        max_bytes -= len(block)
+        yield block
 
 
 def _snappy_block(block: memoryview, max_bytes: int) -> bytes:
@@ -183,7 +218,7 @@ def _snappy_block(block: memoryview, max_bytes: int) -> bytes:
             raise _too_large("snappy", max_bytes)
         if size > _SNAPPY_RATIO_MAX * len(block):
             raise _corrupt("snappy", f"{len(block)} bytes cannot expand to {size}")
-        return bytes(cramjam.snappy.decompress_raw(block))
+        return _filled(size, cramjam.snappy.decompress_raw_into, block)
     except cramjam.DecompressionError as error:
         raise _corrupt("snappy", error) from None
 
@@ -205,21 +240,27 @@ def _lz4_compress(data: Buffer, level: int) -> Buffer:
 
 
 def _lz4_decompress(data: Buffer, max_bytes: int) -> Buffer:
+    return _joined("lz4", _lz4_pieces(data, _piece_bytes(data, max_bytes)), max_bytes)
+
+
+def _lz4_pieces(data: Buffer, piece_bytes: int) -> Iterator[bytes]:
     """Decompress exactly one LZ4 frame, and reject trailing bytes."""
     import lz4.frame
 
-    frame = lz4.frame.LZ4FrameDecompressor()
-    try:
-        out: bytes = frame.decompress(data, max_length=max_bytes + 1)
-    except RuntimeError as error:
-        raise _corrupt("lz4", error) from None
-    if len(out) > max_bytes:
-        raise _too_large("lz4", max_bytes)
-    if not frame.eof:
-        raise _corrupt("lz4", "it ends too early")
-    if frame.unused_data:
-        raise _corrupt("lz4", f"{len(frame.unused_data)} bytes follow the frame")
-    return out
+    context = lz4.frame.create_decompression_context()
+    rest = memoryview(data)
+    is_done = False
+    while not is_done:
+        try:
+            piece, read, is_done = lz4.frame.decompress_chunk(context, rest, piece_bytes)
+        except RuntimeError as error:
+            raise _corrupt("lz4", error) from None
+        if not piece and not is_done:
+            raise _corrupt("lz4", "it ends too early")
+        rest = rest[read:]
+        yield piece
+    if rest:
+        raise _corrupt("lz4", f"{len(rest)} bytes follow the frame")
 
 
 def _zstd_compress(data: Buffer, level: int) -> Buffer:
@@ -236,18 +277,14 @@ def _zstd_decompress(data: Buffer, max_bytes: int) -> Buffer:
     is_tiny = len(data) <= _TINY_BYTES
     size = min(_TINY_OUTPUT_BYTES if is_tiny else of_zstd(data, max_bytes), max_bytes)
     while True:
-        is_small = size <= _ZEROED_BYTES_MAX
-        out = memoryview(bytearray(size) if is_small else mmap.mmap(-1, size, mmap.MAP_PRIVATE))
         try:
-            used = cramjam.zstd.decompress_into(data, out)
+            return _filled(size, cramjam.zstd.decompress_into, data)
         except cramjam.DecompressionError as error:
             if "failed to write whole buffer" not in str(error):
                 raise _corrupt("zstd", error) from None
             if size == max_bytes:
                 raise _too_large("zstd", max_bytes) from None
             size = min(max(size * 4, of_zstd(data, max_bytes)), max_bytes)
-        else:
-            return bytes(out[:used])
 
 
 _COMPRESSORS: dict[int, Callable[[Buffer], Buffer]] = {

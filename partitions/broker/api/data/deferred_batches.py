@@ -5,6 +5,7 @@ large batch is decompressed on a thread. A broker does that for one batch at a t
 its scan before the next begins, which bounds the memory.
 """
 
+import sys
 from collections import deque
 from collections.abc import Callable
 from functools import partial
@@ -17,7 +18,8 @@ from raftlog.tasks import Call, sleep
 class DeferredBatches:
     """Runs the steps of all of a broker's Produce requests that have deferred batches."""
 
-    def __init__(self) -> None:
+    def __init__(self, memory_bytes: int = sys.maxsize) -> None:
+        self._memory_bytes = memory_bytes
         self._is_busy = False
         self._waiting: deque[Callable[[None], None]] = deque()
 
@@ -40,7 +42,8 @@ class DeferredBatches:
         self._is_busy = True
         try:
             if is_open():
-                await Call[None](partial(_offload, reactor, large.decompress))
+                decompress = partial(large.decompress, self._memory_bytes)
+                await Call[None](partial(_offload, reactor, decompress))
             while is_open() and not large.is_done:
                 large.step()
                 await sleep(reactor, 0)

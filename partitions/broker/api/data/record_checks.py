@@ -96,11 +96,14 @@ class LargeBatch:
         self._scan: BatchScan | None = None
         self._error: KafkaError | None = None
 
-    def decompress(self) -> None:
-        """Decompress the records, before the first `step`. This may run on another thread."""
+    def decompress(self, memory_bytes: int) -> None:
+        """Decompress the records, before the first `step`. This may run on another thread.
+
+        They may take half of `memory_bytes`, the broker's memory limit.
+        """
         # Compaction could not read a larger batch.
         limit = DECOMPRESSED_BYTES_MAX if self.config.compacts else LARGE_BYTES_MAX
-        limit = max(limit, self.config.max_message_bytes)
+        limit = min(max(limit, self.config.max_message_bytes), memory_bytes // 2)
         try:
             data = bytes(decompress(self._header.codec, self._body, limit))
         except KafkaError as error:

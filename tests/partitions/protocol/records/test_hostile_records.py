@@ -174,6 +174,37 @@ def test_garbage_after_compressed_data_is_corrupt(codec: Codec) -> None:
     assert caught.value.code is ErrorCode.CORRUPT_MESSAGE
 
 
+@in_own_process
+def peak_bytes(codec, size):
+    packed = bytes(compress(codec, bytes(size)))
+    tracemalloc.start()
+    try:
+        assert len(bytes(decompress(codec, packed, size))) == size
+        return tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+
+
+@pytest.mark.parametrize("codec", [Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD])
+def test_the_output_is_in_memory_only_once(codec: Codec) -> None:
+    assert peak_bytes(codec, 16 << 20) < 20 << 20
+
+
+@pytest.mark.parametrize("codec", [Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD])
+@pytest.mark.parametrize("size", [0, 1, 2**18 - 1, 2**18, 2**18 + 1, 2**19, 700_001])
+def test_output_of_several_pieces_is_whole_and_its_limit_exact(codec: Codec, size: int) -> None:
+    data = (bytes(range(251)) * 3000)[:size]
+    packed = bytes(compress(codec, data))
+    assert decompress(codec, packed, size) == data
+    if size:
+        with pytest.raises(KafkaError) as caught:
+            decompress(codec, packed, size - 1)
+        assert caught.value.code is ErrorCode.MESSAGE_TOO_LARGE
+        with pytest.raises(KafkaError) as caught:
+            decompress(codec, packed[:-1], size)
+        assert caught.value.code is ErrorCode.CORRUPT_MESSAGE
+
+
 def test_zstd_frames_need_not_state_their_size() -> None:
     """As librdkafka and Java write them: through a stream, so that the size is not known."""
     stream = cramjam.zstd.Compressor()

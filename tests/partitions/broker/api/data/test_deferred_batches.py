@@ -107,6 +107,14 @@ def test_the_decompressed_size_is_limited(monkeypatch):
 
 
 @pytest.mark.usefixtures("small_steps")
+def test_a_decompressed_batch_takes_at_most_half_of_the_memory_limit():
+    broker = Broker()
+    broker.services.for_data.deferred_batches._memory_bytes = 20_000
+    broker.send(batch(200, value=bytes(50)), batch(200, value=bytes(30)))
+    assert broker.codes() == [ErrorCode.MESSAGE_TOO_LARGE, 0]
+
+
+@pytest.mark.usefixtures("small_steps")
 def test_one_large_batch_is_in_memory_at_a_time_and_a_closed_connection_frees_it(monkeypatch):
     broker, order, step = Broker(), [], LargeBatch.step
     clients = [Client(broker.services, connection_id=number) for number in (2, 3, 4)]
