@@ -1,7 +1,7 @@
 # quorate: `make quorum` starts a three-broker cluster, `make test` gives a first verdict, `make help` lists the rest.
 # Needed beforehand: make and Python 3.14+ with venv. Everything else goes into .venv.
 
-# The tested version, if it is installed: the extra `tables` has no build for a later one yet.
+# The tested version, if it is installed: tables of Protobuf records need it.
 TESTED := $(shell cat .python-version)
 PYTHON ?= $(if $(shell python$(TESTED) -V 2>/dev/null),python$(TESTED),python3)
 VENV   ?= .venv

@@ -16,6 +16,7 @@ ALLOWED = {
     "loopback has no ::1": "IPv6 may be turned off",
     "this machine lacks ::1": "the same",
     "keeps all pages in memory": "the temporary folder may be a tmpfs",
+    "ptars has no build": "it refuses Python 3.15",
 }
 """Words in the reason of a skip, and why CI accepts it."""
 

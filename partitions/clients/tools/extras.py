@@ -18,8 +18,11 @@ REGISTRY: Final = {
     "google.protobuf": "protobuf",
     "google.type": "googleapis-common-protos",
 }
+HAS_PTARS: Final = sys.version_info < (3, 15)
+"""Whether `tables` includes ptars, which decodes Protobuf records. It refuses later Pythons."""
 TABLES: Final = {
-    **{name: name for name in ("duckdb", "numpy", "ptars", "pyarrow")},
+    **{name: name for name in ("duckdb", "numpy", "pyarrow")},
+    **({"ptars": "ptars"} if HAS_PTARS else {}),
     **REGISTRY,
 }
 

@@ -13,7 +13,8 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from partitions.clients.registry.formats import InvalidData
-from partitions.clients.tools.errors import Denied, NotFound
+from partitions.clients.tools import extras
+from partitions.clients.tools.errors import Denied, NotFound, PreconditionFailed
 from partitions.clients.tools.registry_client import serdes
 from partitions.clients.tools.registry_client.client import RegistryClient
 from partitions.clients.tools.registry_client.connecting import registry_of
@@ -255,6 +256,11 @@ def decoder_of(schema: Any, message: str | None) -> SchemaDecoder:
             return JsonDecoder(declared_type(root), root.get("title", str), permitted)
         if message not in schema.message_names():
             return RefusingDecoder("It names no message of its schema.")
+        if not extras.HAS_PTARS:
+            raise PreconditionFailed(
+                "A table of Protobuf records needs Python 3.14, because the library ptars has no "
+                "build for a later one. `quorate consume --decode` prints such records as JSON."
+            )
         from partitions.clients.tools.tables.formats.protobuf import ProtobufDecoder
 
         return ProtobufDecoder(schema.descriptor(message))
