@@ -51,7 +51,7 @@ def read_table(
     client_config: str | os.PathLike[str] | None = None,
     client_settings: Mapping[str, object] | None = None,
     timeout: float | None = None,
-) -> TopicTable:
+) -> "TopicTable":  # noqa: UP037 - `inspect.signature` must work before its module is imported
     """The committed records that a topic has now, as a stream of Arrow batches.
 
         polars.DataFrame(quorate.read_table("orders", since="1h"))
