@@ -6,6 +6,7 @@ import fastavro
 import pyarrow as pa
 import pytest
 
+from partitions.clients.tools import extras
 from partitions.clients.tools.client_settings.registries import RegistrySettings
 from partitions.clients.tools.tables.columns import Column
 from partitions.clients.tools.tables.schemas import TopicSchemas
@@ -37,8 +38,15 @@ def framed(number, payload):
     return b"\0" + number.to_bytes(4) + payload
 
 
+def require_ptars():
+    if not extras.HAS_PTARS:
+        pytest.skip("tables of Protobuf records need Python 3.14: ptars has no build for this one")
+
+
 def publish(registry, schemas, subject="t-value", ids=None, **more):
     """Register the schemas as the versions of a subject. Their ids begin with 1."""
+    if more.get("schemaType") == "PROTOBUF":
+        require_ptars()
     ids = ids or range(1, len(schemas) + 1)
     for number, schema in zip(ids, schemas, strict=True):
         registry.add(subject, number, schema, **more)

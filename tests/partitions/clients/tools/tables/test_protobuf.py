@@ -9,6 +9,7 @@ from google.protobuf.message_factory import GetMessageClass
 from google.protobuf.unknown_fields import UnknownFieldSet
 
 from partitions.clients.registry import formats
+from partitions.clients.tools import extras
 from tests.partitions.clients.tools.tables.kit import (
     REFUSED,
     comparable,
@@ -16,6 +17,7 @@ from tests.partitions.clients.tools.tables.kit import (
     decoded,
     framed,
     integer,
+    require_ptars,
     rows,
     seeds,
     text,
@@ -97,6 +99,7 @@ def by_protobuf(kind, data):
 
 
 def registered(registry, source, number=1):
+    require_ptars()
     registry.add("t-value", number, source, schemaType="PROTOBUF")
     return formats.parse("PROTOBUF", source, {})
 
@@ -171,3 +174,12 @@ def test_a_field_that_the_schema_lacks_gives_one_warning(topics, sample):
     with pytest.warns(UserWarning, match="number 2 of M") as caught:
         assert len(topics.table(sample=sample).read_all()) == 6
     assert len(caught) == 1
+
+
+def test_without_ptars_the_error_names_the_python_that_has_it(topics, monkeypatch):
+    monkeypatch.setattr(extras, "HAS_PTARS", False)
+    source = 'syntax = "proto3"; message M { int32 n = 1; }'
+    topics.registry.add("t-value", 1, source, schemaType="PROTOBUF")
+    topics.put([framed(1, b"\0\x08\x01")])
+    result = topics.run("select n from t")
+    assert result.code == 5 and "needs Python 3.14" in result.err, result
