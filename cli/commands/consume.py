@@ -226,7 +226,8 @@ def consume(
 
     --contains and --field unescape JSON before they search it. With --decode they also search data
     that was serialized with a schema. --count counts matching records, whereas --last chooses the
-    records to search. With --group, the offsets of records that do not match are committed too.
+    records to search. With --group, the offsets of records that do not match are committed too. A
+    record that is too large for the filter is named, and the command then exits with 7.
 
     --timeout limits the wait for the partitions' end offsets. With --until-end, --until or --last,
     and without --group, it also limits the wait for records. Otherwise only --timeout-ms limits
@@ -243,7 +244,7 @@ def consume(
     if contains or fields:
         from cli.records.selecting import MessageFilter
 
-        wants = MessageFilter(contains, fields, regex=regex, decoding=decoding)
+        wants = MessageFilter(contains, fields, regex=regex, decoding=decoding, count=count)
     if regex and not contains:
         raise Invalid("--regex is only used with --contains")
     how: dict[str, Any] = {"terminal": sys.stdout.isatty(), "decode": decoding}
@@ -274,6 +275,8 @@ def consume(
         note(f"{out.shown} {noun_for(out.shown, 'record')}")
     if decoding is not None:
         decoding.finish()
+    if wants is not None:
+        wants.finish()
 
 
 def refuse_partitions(wanted: RecordSelection) -> None:

@@ -8,5 +8,6 @@ record, and `rendering` writes both forms. `decoding` decodes keys and values by
 consumer group, `group_consuming` runs a `group_reader`, and `group_messages` converts what
 librdkafka delivers. Both ways end in `printing`, and `encodings` turns bytes into text.
 `filters` selects records, for the console too,
-with the help of `conditions` and `readable`; `selecting` applies a filter for `quorate consume`.
+with the help of `conditions`, `documents` and `readable`; `selecting` applies a filter for
+`quorate consume`.
 """

@@ -7,6 +7,8 @@ from collections.abc import Callable
 from decimal import Decimal
 from typing import Any, Final
 
+from cli.records.readable import lowered
+
 _FORM: Final = re.compile(r"([^=!<>~]+)(!=|<=|>=|==|=|<|>|~)(.*)", re.DOTALL)
 _NUMBER: Final = re.compile(r"-?[0-9]{1,100}(\.[0-9]{1,400})?([eE][+-]?[0-9]{1,4})?")
 _ORDERS: Final[dict[str, Callable[[Any, Any], bool]]] = {
@@ -18,13 +20,16 @@ _ORDERS: Final[dict[str, Callable[[Any, Any], bool]]] = {
 _WORDS: Final = {True: "true", False: "false", None: "null"}
 _CONTAINERS: Final = (list, dict)
 _SIDES: Final = ("key", "value")
+_NAME_PARTS_MAX: Final = 16
+"""A member's name is found if it has fewer dots than this."""
 
 
 class Condition:
     """A test on one field of a record's key or value, such as `customer.country=DE`.
 
     The path may begin with `key` or with `value`, which is the default. In a list, a number selects
-    one item; without a number, any item may match.
+    one item; without a number, any item may match. If the path leads to nothing, its dots may also
+    be those of a name, as in `{"log.level": "warn"}`.
     """
 
     def __init__(self, text: str) -> None:
@@ -47,8 +52,10 @@ class Condition:
         self._test = (
             self._contains if sign == "~" else self._is_ordered if sign in _ORDERS else self._equals
         )
-        self.member = path[0] if path else ""
-        """The member of the document in which the path begins, if it has one."""
+        self._names = [[name] for name in path]
+        self._dotted_names = [_joined(path[at : at + _NAME_PARTS_MAX]) for at in range(len(path))]
+        self.members = self._dotted_names[0] if path else [""]
+        """The members of the document in which the path can begin, or "" for the whole."""
 
     def holds(self, document: object) -> bool:
         """Evaluate the condition on parsed JSON. No condition holds for a missing field, not even
@@ -62,10 +69,12 @@ class Condition:
         else:
             if not isinstance(node, _CONTAINERS):  # Most paths lead to one value, past no list.
                 return self._test(node) != self._is_negated
-        values = self._values(node, depth)
+        values = self._values(node, depth, self._names)
+        if not values and len(self._path) > 1:
+            values = self._values(document, 0, self._dotted_names)
         return bool(values) and any(map(self._test, values)) != self._is_negated
 
-    def _values(self, start: object, depth: int) -> list[object]:
+    def _values(self, start: object, depth: int, names: list[list[str]]) -> list[object]:
         """Return the scalar values at the rest of the path, after `depth` names. This avoids
         recursion, because producers choose how deeply their documents nest."""
         found: list[object] = []
@@ -79,8 +88,9 @@ class Condition:
                 else:
                     waiting += [(item, depth) for item in node]
             elif isinstance(node, dict):
-                if name is not None and name in node:
-                    waiting.append((node[name], depth + 1))
+                for parts, member in enumerate(names[depth] if name is not None else (), 1):
+                    if member in node:
+                        waiting.append((node[member], depth + parts))
             elif name is None:
                 found.append(node)
         return found
@@ -91,7 +101,7 @@ class Condition:
         return self._is_ordered(value)
 
     def _contains(self, value: object) -> bool:
-        return self._text.lower() in _text(value).lower()
+        return lowered(self._text) in lowered(_text(value))
 
     def _is_ordered(self, value: object) -> bool:
         order = self._order
@@ -103,6 +113,11 @@ class Condition:
             return order(value, self._float)  # Rounding keeps the order of numbers that differ.
         number = _number(_text(value))  # Protobuf's JSON has large numbers as strings.
         return number is not None and order(number, self._number)
+
+
+def _joined(parts: list[str]) -> list[str]:
+    """Return the names that consist of the first part, of the first two, and so on."""
+    return [".".join(parts[:count]) for count in range(1, len(parts) + 1)]
 
 
 def _text(value: object) -> str:

@@ -3,6 +3,7 @@
 from functools import cache, lru_cache, partial
 from typing import Final
 
+from cli.records.documents import CannotJudge
 from cli.records.rendering import Decoded
 from cli.terminal.output import note
 from partitions.clients.registry.formats import InvalidData
@@ -25,6 +26,8 @@ from partitions.protocol.records import Record
 from partitions.protocol.records.unpacking import Headers, PartitionRecords
 
 WARNINGS_MAX: Final = 10
+FILTERED_BYTES_MAX: Final = 16 * 1024 * 1024
+"""A filter decodes no larger key or value. Each of its bytes can become several objects."""
 
 
 class Decoding:
@@ -97,6 +100,8 @@ class Decoding:
         data = record.key if field == "key" else record.value
         if (frame := _frame(field, data, record.headers)) is None:
             return None
+        if len(frame.payload) > FILTERED_BYTES_MAX:
+            raise CannotJudge
         try:
             decoder = self._for_schema(self._owner(topic, record.headers), field, frame.schema)
             return (decoder.decode(frame.payload).value,)

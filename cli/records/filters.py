@@ -5,15 +5,15 @@ A key or value is searched as it is stored, and as people read it: decoded by it
 without escapes, or as a number. Regular expressions are RE2's, whose time is linear in the text.
 """
 
-import json
 import re
-import typing
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from typing import Any, Final, Protocol
+from functools import partial
+from typing import Final, Protocol
 
 from cli.records import readable
 from cli.records.conditions import Condition
+from cli.records.documents import PUNCTUATION, CannotJudge, DocumentReader, has_too_many
 from cli.terminal import exact_json
 from partitions.clients.tools.errors import PreconditionFailed
 from partitions.protocol.records import Record
@@ -24,8 +24,6 @@ CONDITIONS_MAX: Final = 20
 PROGRAM_MAX: Final = 2000
 """A user's regular expression is refused if RE2 compiles it to more than this many instructions.
 That bounds the search time, since in the worst case every instruction runs for every byte."""
-READ_BYTES_MAX: Final = 2 * 1024 * 1024
-"""A key or value above this size is searched only as it is stored, without decoding."""
 _MEMORY_BYTES: Final = 1024 * 1024
 _LATIN1: Final = 2
 """Latin-1 in RE2's enum of encodings, which its type stubs lack."""
@@ -34,11 +32,14 @@ _JSON_STARTS: Final = (b"{", b"[", b'"')
 _UNDECODED: Final = (b"\0", b"\xff")
 """Data with a schema id begins with a zero byte, and a binary integer with one of these."""
 _ESCAPED_ASCII: Final = tuple([b"\\u00%d" % digit for digit in range(3, 8)])
+_LOWERED_TO_ASCII: Final = ("\u0130".encode(), "\u212a".encode())
+"""The only other characters that have an ASCII letter in lower case: the dotted I, and kelvin."""
+_ESCAPED_LOWERED_TO_ASCII: Final = (b"\\u0130", b"\\u212a")
 
 Test = Callable[[bytes], object]
 Decode = Callable[[Record, str], tuple[object] | None]
 """A function of this type decodes a record's "key" or "value" by its schema. It returns the JSON
-value in a tuple, or None if there is no schema."""
+value in a tuple, or None if there is no schema. It may raise CannotJudge."""
 
 
 class InvalidPattern(ValueError):
@@ -57,7 +58,7 @@ class Selector(Protocol):
         `wants` for each."""
 
     def wants(self, record: Record) -> bool:
-        """Return whether the record matches."""
+        """Return whether the record matches. Raises CannotJudge."""
 
 
 class _Side:
@@ -66,15 +67,7 @@ class _Side:
     def __init__(self, name: str, conditions: list[Condition]) -> None:
         self.name = name
         self._conditions = conditions
-        self._members: Callable[[bytes], object] = _document
-        """Parses a JSON object, if possible only the members that the conditions name."""
-        names = [each.member for each in conditions]
-        if all(name and name.isprintable() for name in names):
-            from msgspec.json import Decoder
-
-            typed_dict: Any = typing.TypedDict
-            shape = typed_dict("Members", dict.fromkeys(names, object), total=False)
-            self._members = Decoder(shape).decode
+        self._read = DocumentReader({name for each in conditions for name in each.members}).read
 
     def holds(self, data: bytes | None, decoded: tuple[object] | None = None) -> bool:
         """Return whether a key or value meets all conditions. It may have been `decoded`."""
@@ -82,12 +75,7 @@ class _Side:
         if decoded:
             document = decoded[0]
         elif data is not None:
-            if len(data) > READ_BYTES_MAX:
-                return False
-            try:
-                document = self._members(data)
-            except ValueError, RecursionError:
-                document = _document(data)  # It is no object, or has what only Python allows: NaN.
+            document = self._read(data)
         for condition in self._conditions:  # noqa: SIM110 - a generator costs more than the test
             if not condition.holds(document):
                 return False
@@ -119,8 +107,6 @@ class RecordFilter:
             conditions = [Condition(text) for text in fields]
         except ValueError as error:
             raise InvalidPattern(str(error)) from None
-        tests = [(_pattern if regex else _text)(text) if text else None for text in texts]
-        self._anywhere, self._key, self._value, self._header = tests
         self._decode = decode
         self._word = b"" if regex else max([_longest_word(text) for text in texts], key=len)
         self._sides = [
@@ -128,6 +114,13 @@ class RecordFilter:
             for name in ("key", "value")
             if (own := [each for each in conditions if each.side == name])
         ]
+        searches = (self._has_anywhere, self._in_key, self._in_value, _in_headers)
+        self._criteria: list[Callable[[Record], bool]] = [
+            partial(search, (_pattern if regex else _text)(text))
+            for search, text in zip(searches, texts, strict=True)
+            if text
+        ]
+        self._criteria += [partial(self._meets, side) for side in self._sides]
         self._has_texts = any(texts)
         self.is_empty = not self._has_texts and not fields
 
@@ -141,65 +134,81 @@ class RecordFilter:
             rows |= _rows_with(self._word, [_joined(each) for each in records.headers])
         return sorted(rows)
 
-    def select(self, records: PartitionRecords) -> PartitionRecords:
-        """Return the records that match."""
-        rows = self.candidates(records)
-        if self._has_texts or self._decode is not None:
-            return records.select([row for row in rows if self.wants(records.record(row))])
-        for side in self._sides:  # Building a Record would cost as much as these tests.
+    def select(self, records: PartitionRecords) -> tuple[PartitionRecords, list[int]]:
+        """Return the records that match, and the offsets of those that are too large to judge."""
+        if not self._has_texts and self._decode is None:
+            with suppress(CannotJudge):
+                return self._select_by_conditions(records), []
+        rows, too_large = [], []
+        for row in self.candidates(records):
+            try:
+                if self.wants(records.record(row)):
+                    rows.append(row)
+            except CannotJudge:
+                too_large.append(records.offsets[row])
+        return records.select(rows), too_large
+
+    def _select_by_conditions(self, records: PartitionRecords) -> PartitionRecords:
+        """Test the columns, because building a Record would cost as much as its tests."""
+        rows = list(range(len(records)))
+        for side in self._sides:
             column = records.keys if side.name == "key" else records.values
             rows = [row for row in rows if side.holds(column[row])]
-        return records.select(list(rows))
+        return records.select(rows)
 
     def wants(self, record: Record) -> bool:
-        """Return whether the record contains all the texts, and meets all the conditions."""
-        if self._header and not _in_headers(self._header, record):
-            return False
-        if self._key and not self._has(self._key, record, "key"):
-            return False
-        if self._value and not self._has(self._value, record, "value"):
-            return False
-        if (test := self._anywhere) and not (
-            self._has(test, record, "value")
-            or self._has(test, record, "key")
-            or _in_headers(test, record)
-        ):
-            return False
-        for side in self._sides:
-            data, decoded = record.key if side.name == "key" else record.value, None
-            if self._decode is not None and data is not None and len(data) <= READ_BYTES_MAX:
-                decoded = self._decode(record, side.name)
-            if not side.holds(data, decoded):
-                return False
+        """Return whether the record contains all the texts, and meets all the conditions. Raises
+        CannotJudge if only a part that cannot be judged would decide that."""
+        is_judged = True
+        for criterion in self._criteria:
+            try:
+                if not criterion(record):
+                    return False
+            except CannotJudge:
+                is_judged = False
+        if not is_judged:
+            raise CannotJudge
         return True
 
-    def _has(self, test: Test, record: Record, side: str) -> bool:
-        data = record.key if side == "key" else record.value
-        return data is not None and any(map(test, self._forms(record, side, data)))
+    def _meets(self, side: _Side, record: Record) -> bool:
+        data, decoded = record.key if side.name == "key" else record.value, None
+        if self._decode is not None and data is not None:
+            decoded = self._decode(record, side.name)
+        return side.holds(data, decoded)
+
+    def _has_anywhere(self, test: Test, record: Record) -> bool:
+        is_judged = True
+        for search in (self._in_value, self._in_key, _in_headers):
+            try:
+                if search(test, record):
+                    return True
+            except CannotJudge:
+                is_judged = False
+        if not is_judged:
+            raise CannotJudge
+        return False
+
+    def _in_key(self, test: Test, record: Record) -> bool:
+        data = record.key
+        return data is not None and any(map(test, self._forms(record, "key", data)))
+
+    def _in_value(self, test: Test, record: Record) -> bool:
+        data = record.value
+        return data is not None and any(map(test, self._forms(record, "value", data)))
 
     def _forms(self, record: Record, side: str, data: bytes) -> Iterator[bytes]:
         yield data
-        if len(data) > READ_BYTES_MAX:
-            return
         if self._decode is not None and (decoded := self._decode(record, side)):
             data = exact_json.dumps(decoded[0]).encode(errors="backslashreplace")
             yield data
         elif (number := readable.integer(data)) is not None:
             yield b"%d" % number
         if b"\\" in data and data.lstrip().startswith(_JSON_STARTS):
+            if has_too_many(b"\\", data):
+                raise CannotJudge
             text = data.decode(errors="replace")
             for form in (readable.without_needless_escapes, readable.unescaped):
                 yield form(text).encode(errors="replace")
-
-
-def _document(data: bytes) -> object:
-    """Read a key or value without a schema: as a binary integer, as JSON, or else as text."""
-    if (number := readable.integer(data)) is not None:
-        return number
-    text = data.decode(errors="replace")
-    with suppress(ValueError, RecursionError):
-        return json.loads(text)
-    return text
 
 
 def _rows_with(word: bytes, column: list[bytes | None]) -> set[int]:
@@ -211,6 +220,9 @@ def _rows_with(word: bytes, column: list[bytes | None]) -> set[int]:
     signs = [word, *_UNDECODED]
     if b"\\" in data and b"\\u00" in data:  # One byte is much quicker to search for.
         signs += _ESCAPED_ASCII
+    if b"i" in word or b"k" in word:
+        signs += _ESCAPED_LOWERED_TO_ASCII if b"\\" in data else ()
+        signs += () if data.isascii() else _LOWERED_TO_ASCII
     rows: set[int] = set()
     for sign in signs:
         row = end = 0
@@ -251,18 +263,21 @@ def _longest_word(text: str) -> bytes:
 def _text(text: str) -> Test:
     """Build a case-insensitive substring test. In JSON it ignores spaces around punctuation,
     because users copy text from the console's pretty-printed form."""
-    wanted, compact = text.lower(), _compact(text.lower())
+    wanted, compact = readable.lowered(text), _compact(readable.lowered(text))
     has_punctuation = bool(_PUNCTUATION.search(text))
     word = _longest_word(text)
 
     def test(data: bytes) -> bool:
-        if word not in data.lower():
+        if word not in data.lower() and data.isascii():
             return False
-        found = data.decode(errors="replace").lower()
+        found = readable.lowered(data.decode(errors="replace"))
         if wanted in found:
             return True
-        is_json = len(data) <= READ_BYTES_MAX and data.lstrip().startswith(_JSON_STARTS)
-        return has_punctuation and is_json and compact in _compact(found)
+        if not (has_punctuation and data.lstrip().startswith(_JSON_STARTS)):
+            return False
+        if has_too_many(PUNCTUATION, data):
+            raise CannotJudge
+        return compact in _compact(found)
 
     return test
 

@@ -17,6 +17,12 @@ def integer(data: bytes) -> int | None:
     return int.from_bytes(data, signed=True)
 
 
+def lowered(text: str) -> str:
+    """Return the text in lower case, with one form of sigma. Its form depends on the next letter,
+    so a part of a word would otherwise not be found in the word."""
+    return text.lower().replace("\u03c2", "\u03c3")
+
+
 def without_needless_escapes(text: str) -> str:
     """Replace JSON's escapes of visible characters, such as `ü`, with the characters themselves.
     Quotes, backslashes and invisible characters stay escaped."""

@@ -1,25 +1,36 @@
 """Applies the console's record filter to the records of `quorate consume`."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from cli.records.filters import InvalidPattern, RecordFilter
 from cli.terminal.output import note
-from partitions.clients.tools.errors import Invalid
+from partitions.clients.tools.errors import Differs, Invalid
+from partitions.clients.tools.words import noun_for
 from partitions.protocol.records import Record
 from partitions.protocol.records.unpacking import NeededFields, PartitionRecords
 
 if TYPE_CHECKING:
     from cli.records.decoding import Decoding
 
+NAMED_RECORDS_MAX: Final = 100
+
 
 class MessageFilter:
     """Decides which records `quorate consume` prints, by their text and their fields."""
 
     def __init__(
-        self, text: str, fields: Sequence[str], *, regex: bool, decoding: Decoding | None
+        self,
+        text: str,
+        fields: Sequence[str],
+        *,
+        regex: bool,
+        decoding: Decoding | None,
+        count: int | None,
     ) -> None:
-        """Compile the filter. Raises Invalid if the text or a condition is invalid."""
+        """Compile the filter for a command that stops after `count` matches. Raises Invalid if the
+        text or a condition is invalid."""
+        self._missing, self._too_large = count, 0
         self._decoding = decoding
         self._topic, self._may_warn = "", decoding is None
         decode = None if decoding is None else self._decode
@@ -30,11 +41,31 @@ class MessageFilter:
         self.needed = NeededFields(timestamps=False, headers=bool(text or decoding))
 
     def select(self, records: PartitionRecords) -> PartitionRecords:
-        """Return the records that match."""
+        """Return the records that match, and name those that are too large to judge."""
         self._topic = records.topic
         if self._may_warn:
             self._warn_of_schemas(records)
-        return self._filter.select(records)
+        found, too_large = self._filter.select(records)
+        if self._missing is not None:
+            if len(found) >= self._missing > 0:  # Nobody has asked for the records after the last.
+                too_large = [each for each in too_large if each < found.offsets[self._missing - 1]]
+            self._missing -= len(found)
+        for offset in too_large:
+            self._too_large += 1
+            if self._too_large <= NAMED_RECORDS_MAX:
+                note(
+                    f"quorate: warning: the record at offset {offset} of {records.topic} partition "
+                    f"{records.partition} is too large for the filter, and is not printed"
+                )
+        return found
+
+    def finish(self) -> None:
+        """Raise Differs if any record was too large to judge."""
+        if count := self._too_large:
+            raise Differs(
+                f"the filter could not judge {count} large {noun_for(count, 'record')}",
+                "read such a record without a filter, with --partition, --offset and --count 1",
+            )
 
     def _decode(self, record: Record, field: str) -> tuple[object] | None:
         assert self._decoding is not None

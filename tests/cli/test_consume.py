@@ -7,6 +7,7 @@ import time
 import pytest
 
 from cli.exits import ExitCode
+from cli.records import documents
 from cli.records.printing import watch
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.progress import ReachabilityReporter
@@ -14,6 +15,7 @@ from partitions.clients.tools.reading import records as reading
 from partitions.clients.tools.reading.settings import read_settings
 from partitions.clients.tools.target import Target
 from partitions.protocol.errors import ErrorCode
+from partitions.protocol.records import Record, build_batch
 from partitions.protocol.records.header import MAGIC_AT
 from tests.partitions.clients.kafka.scripted import LEADER, ScriptedKafka
 
@@ -95,6 +97,21 @@ def test_going_idle_before_the_end_is_no_success(kafka, consume, words, code):
     before_fetch(kafka, 1, records=lambda offset: b"")
     result = consume("--timeout-ms=500", *words)
     assert (result.code, result.out) == (code, "0 1 ")
+
+
+@pytest.mark.parametrize(
+    ("end", "out", "code"), [("-e", "0 2 ", ExitCode.DIFFERS), ("-c1", "0 ", ExitCode.OK)]
+)
+def test_a_record_that_is_too_large_for_the_filter_is_named(
+    kafka, consume, monkeypatch, end, out, code
+):
+    monkeypatch.setattr(documents, "MARKS_MAX", 10)
+    values = [b'{"a": 1}', b'{"a": [%b1]}' % (b"0," * 20), b'{"a": 1}', b"no JSON"]
+    batch = build_batch([Record(n, value=x) for n, x in enumerate(values)], base_timestamp=1)
+    kafka.end, kafka.records = len(values), lambda offset: batch
+    result = consume(end, "--field", "a=1")
+    assert (result.code, result.out) == (code, out)
+    assert ("offset 1 of t partition 0 is too large" in result.err) is (code != ExitCode.OK)
 
 
 def test_an_old_format_names_the_way_out(kafka, consume):

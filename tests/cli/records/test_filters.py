@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from cli.records import documents
 from cli.records.filters import InvalidPattern, RecordFilter
 from cli.records.readable import without_needless_escapes
 from partitions.protocol.records import Record, build_batch, with_visibility
@@ -40,7 +41,7 @@ def stored(*records: Record):
 
 
 def finds(wanted: RecordFilter, *records: Record) -> bool:
-    return bool(wanted.select(stored(*records)))
+    return bool(wanted.select(stored(*records))[0])
 
 
 @pytest.mark.parametrize("record", [PLAIN, FRAMED], ids=["json", "schema"])
@@ -104,7 +105,7 @@ def test_only_records_with_the_word_are_looked_at() -> None:
     hits += [HAY._replace(value=rb'"\u006eeedle"'), HAY._replace(headers=(("needle", None),))]
     records = stored(*[each for hit in hits for each in (hit, HAY, Record())])
     assert RecordFilter("needle").candidates(records) == [0, 3, 6, 9]
-    assert RecordFilter("needle").select(records).offsets == [0, 3, 6, 9]
+    assert RecordFilter("needle").select(records)[0].offsets == [0, 3, 6, 9]
 
 
 @pytest.mark.parametrize(
@@ -119,6 +120,49 @@ def test_only_records_with_the_word_are_looked_at() -> None:
 )
 def test_a_condition_parses_only_its_member_but_all_must_be_json(value, holds) -> None:
     assert finds(RecordFilter(fields=["a>0.1"]), Record(value=value)) is holds
+
+
+@pytest.mark.parametrize("name", ["größe", "log.level", 'a"b', "a\\b", "名", "a\tb", "🙂.x"])
+@pytest.mark.parametrize("escapes", [False, True])
+def test_a_field_may_have_any_name(name: str, escapes: bool) -> None:
+    record = Record(value=json.dumps({"log": {}, name: 1}, ensure_ascii=escapes).encode())
+    assert finds(RecordFilter(fields=[f"{name}=1"]), record)
+    assert not finds(RecordFilter(fields=[f"{name}=2"]), record)
+
+
+def test_a_large_record_is_judged_like_a_small_one() -> None:
+    many = [0] * (documents.MARKS_MAX + 1)
+    for rest in ("x" * 3_000_000, many):
+        record = Record(value=json.dumps({"rest": rest, "name": "Müller"}).encode())
+        assert finds(RecordFilter(fields=["name=Müller"]), record)
+        assert finds(RecordFilter("müller"), record)
+
+
+MANY = b"[%b0]" % (b"0," * 20)
+
+
+@pytest.mark.parametrize(
+    ("wanted", "value", "verdict"),
+    [
+        ({"fields": ["a=0"]}, b'{"a": %b}' % MANY, None),
+        ({"fields": ["ä=0"]}, b'{"b": %b}' % MANY, None),
+        ({"fields": ["a=0"]}, b'{"b": %b, "c": NaN}' % MANY, None),
+        ({"fields": ["value=0"]}, MANY, None),
+        ({"fields": ["a=0"]}, b"[" * 10**6 + b"]" * 10**6, None),
+        ({"fields": ["a=0"]}, b'{"b": %b, "a": [0]}' % MANY, True),
+        ({"fields": ["a=0"]}, b"[INFO] %b" % MANY, False),
+        ({"fields": ["value~info"]}, b"[INFO] %b" % MANY, True),
+        ({"fields": ["value=0", "key=other"]}, MANY, False),
+        ({"anywhere": "0, 0"}, MANY, None),
+        ({"anywhere": "ü"}, b'"%b"' % (rb"\u00fc" * 20), None),
+        ({"anywhere": "key:"}, b'["key", %b]' % MANY, True),
+    ],
+    ids=lambda each: str(each)[:30],
+)
+def test_a_record_is_too_large_only_if_nothing_else_decides(monkeypatch, wanted, value, verdict):
+    monkeypatch.setattr(documents, "MARKS_MAX", 10)
+    found, too_large = RecordFilter(**wanted).select(stored(Record(key=b"key:", value=value)))
+    assert (bool(found), too_large) == (verdict is True, [0] if verdict is None else [])
 
 
 def test_json_keeps_its_meaning_without_needless_escapes() -> None:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import Final, NamedTuple
 
+from cli.records.documents import CannotJudge
 from cli.records.filters import Selector
 from partitions.clients.kafka.ranges import ANY_TIME, TimeRange
 from partitions.clients.kafka.records import batches_in
@@ -100,6 +101,8 @@ class ScannedChunk(NamedTuple):
     timestamp_ms: int | None
     """The maximum timestamp of the last batch that was read completely, if known."""
     problem: str | None
+    too_large: tuple[int, ...] = ()
+    """The offsets of the records that the filter could not judge."""
 
 
 def batches_of(part: wire.fetch.PartitionData, *, decided: bool) -> list[ScannedBatch]:
@@ -136,6 +139,7 @@ def read(
     reported in the result's `problem`.
     """
     found: list[FoundRecord] = []
+    too_large: list[int] = []
     timestamp_ms, problem, decoded = None, None, 0
     for batch in reversed(batches) if wanted.backward else batches:
         header = batch.header
@@ -143,11 +147,11 @@ def read(
             continue
         if decoded > DECODED_BYTES:
             edge = header.next_offset if wanted.backward else header.base_offset
-            return ScannedChunk(found, edge, timestamp_ms, problem)
+            return ScannedChunk(found, edge, timestamp_ms, problem, tuple(too_large))
         check()
         try:
             sizes: list[int] = []
-            records = _wanted_in(batch, offsets, wanted, check, sizes.append)
+            records = _wanted_in(batch, offsets, wanted, check, sizes.append, too_large.append)
             cut = (_found(partition, record, batch, wanted.whole) for record in records)
             remaining = limit - len(found)
             # A batch can only be parsed forward, so a backward search keeps its last matches.
@@ -159,11 +163,11 @@ def read(
             problem = error.message
             decoded += DECODED_BYTES
         if len(found) == limit:
-            return ScannedChunk(found, found[-1].offset + (not wanted.backward), None, problem)
+            reached = found[-1].offset + (not wanted.backward)
+            return ScannedChunk(found, reached, None, problem, tuple(too_large))
         timestamp_ms = header.max_timestamp
-    return ScannedChunk(
-        found, offsets.start if wanted.backward else offsets.stop, timestamp_ms, problem
-    )
+    reached = offsets.start if wanted.backward else offsets.stop
+    return ScannedChunk(found, reached, timestamp_ms, problem, tuple(too_large))
 
 
 def _wanted_in(
@@ -172,6 +176,7 @@ def _wanted_in(
     wanted: SearchCriteria,
     check: Callable[[], object],
     on_bytes: Callable[[int], object],
+    on_too_large: Callable[[int], object],
 ) -> Iterator[Record]:
     """Yield the matching records of a batch, and tell `on_bytes` how much is decoded for that."""
     if batch.state and not wanted.hidden:
@@ -183,8 +188,11 @@ def _wanted_in(
         for count, row in enumerate(wanted.filter.candidates(records), 1):
             if count % _CHECK_EVERY == 0:
                 check()
-            if wanted.filter.wants(record := records.record(row)):
-                yield record
+            try:
+                if wanted.filter.wants(record := records.record(row)):
+                    yield record
+            except CannotJudge:
+                on_too_large(records.offsets[row])
 
 
 def _found(partition: int, record: Record, batch: ScannedBatch, whole: bool) -> FoundRecord:

@@ -24,6 +24,7 @@ from cli.servers.console.records.chunks import (
     ScannedChunk,
     SearchCriteria,
 )
+from metadata.input.partition_names import shortened
 from partitions.clients.kafka import ClientError
 from partitions.clients.kafka.trio_sockets import gather
 from partitions.protocol import wire
@@ -91,7 +92,7 @@ class RecordScan:
         self.bytes = 0
         self.failures: dict[int, ClientError] = {}
         self.skipped: dict[int, str] = {}
-        """Why each partition's latest unreadable batch was skipped."""
+        """Why each partition's latest unreadable batch, or too large records, were skipped."""
 
     async def step(self, limit: int, seconds: float, times: Mapping[int, int]) -> list[FoundRecord]:
         """Return the next `limit` matching records in timestamp order, or as many as were found
@@ -188,6 +189,9 @@ class RecordScan:
             return ScannedChunk([], 0, None, None)
         if chunk.problem:
             self.skipped[number] = chunk.problem
+        elif chunk.too_large:
+            offsets = shortened([f"offset {each}" for each in chunk.too_large], 0, "offset")
+            self.skipped[number] = f"too large for the filter, at {offsets}"
         return chunk
 
     async def _forward(self, number: int, span: ScanSpan, limit: int) -> ScannedChunk:

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 import trio
 
 from cli.records import readable
+from cli.records.documents import CannotJudge
 from cli.servers.console.records.chunks import FoundRecord, RecordField
 from cli.servers.console.routes import ViewRefused
 from cli.servers.console.visit import Visit
@@ -147,10 +148,13 @@ class TopicDecoder:
         """Decode a record's "key" or "value" by its schema, so that a search filter can match its
         fields.
 
-        Return the JSON value in a tuple of one, or None if it is null or cannot be decoded.
+        Return the JSON value in a tuple of one, or None if it is null or cannot be decoded. Raises
+        CannotJudge.
         """
         data = record.key if field == "key" else record.value
         header = dict(record.headers).get(HEADERS[field]) if record.headers else None
+        if data is not None and len(data) > DECODED_BYTES_MAX and frame_of(data, header):
+            raise CannotJudge
         found = None if data is None else self.decode(field, data, header, topic_of(record.headers))
         return None if found is None else (found.value,)
 

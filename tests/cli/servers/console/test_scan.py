@@ -5,6 +5,7 @@ from collections import Counter
 
 import pytest
 
+from cli.records import documents
 from cli.records.filters import InvalidPattern, RecordFilter
 from cli.records.partitioners import murmur2
 from cli.servers.console.records import chunks, cursors, scan
@@ -181,6 +182,15 @@ async def test_damage_is_skipped_and_named_and_a_failed_partition_keeps_its_plac
     assert list(own.failures) == [1] and own.spans[1].size == 1
     with pytest.raises(ClientError, match="offset 0 cannot be read"):
         await logs.scan(SearchCriteria(RecordFilter())).next_records()
+
+
+async def test_a_record_that_is_too_large_for_the_filter_is_named(monkeypatch):
+    monkeypatch.setattr(documents, "MARKS_MAX", 10)
+    logs = Logs()
+    logs.add(0, [Record(0, 1, None, b"[%b1]" % (b"0," * 20)), Record(1, 1, None, b"[1]")])
+    own = logs.scan(SearchCriteria(RecordFilter(fields=["value=1"])))
+    assert [each.offset for each in await own.step(10, 1e9, {})] == [1]
+    assert own.skipped == {0: "too large for the filter, at offset 0"}
 
 
 async def test_a_list_keeps_only_the_beginning_of_a_large_record():

@@ -33,7 +33,7 @@ def random_batch(rng, first, codec):
 
     records, offset, gap = [], first, rng.choice([1, 1, 5000])
     for _ in range(rng.randint(1, 6)):
-        names = rng.choices(["", "h", "\udce9", "n" * 70], k=rng.choice([0, 0, 1, 3]))
+        names = rng.choices(["", "h", "\udce9", "größe🙂" * 7], k=rng.choice([0, 0, 1, 3]))
         time_ms = 2**41 + rng.choice([0, 1, -1, 70, -9000, 2**40])
         records.append(Record(offset, time_ms, data(), data(), tuple((x, data()) for x in names)))
         offset += rng.randint(1, gap)
