@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterator
 from enum import Enum
 from pathlib import Path
-from typing import Any
+from typing import Any, ParamSpec, TypeVar
 from unittest.mock import Mock
 
 import click
@@ -42,8 +42,9 @@ def public_names() -> Iterator[tuple[str, Any]]:
         if inspect.ismodule(found):
             own = [key for key, it in vars(found).items() if getattr(it, "__module__", "") == name]
             for key in getattr(found, "__all__", own):
-                if not key.startswith("_"):
-                    yield f"{name}.{key}", getattr(found, key)
+                thing = getattr(found, key)
+                if not key.startswith("_") and not isinstance(thing, TypeVar | ParamSpec):
+                    yield f"{name}.{key}", thing
         else:
             yield name, found
 
