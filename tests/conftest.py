@@ -17,19 +17,21 @@ import pytest
 import pytest_timeout
 from hypothesis import HealthCheck, settings
 
-from tests import isolation  # It comes first, to see the imports of the others.
+from tests.kits import isolation  # It comes first, to see the imports of the others.
 
 # isort: split
 from cli.terminal.output import note
 from partitions.clients.tools import notices
 from partitions.clients.tools.destination import has_profile
 from raftlog.boundary import watching
-from tests import levels, own_process, results, skips
+from tests import levels, results, skips
+from tests.kits import own_process
 
 # pytest shows the values of a failed assertion only in modules that it has rewritten.
-for helper in pkgutil.iter_modules([str(Path(__file__).parent)], "tests."):
-    if helper.name not in sys.modules:
-        pytest.register_assert_rewrite(helper.name)
+for package in ("tests", "tests.kits"):
+    for helper in pkgutil.iter_modules(sys.modules[package].__path__, f"{package}."):
+        if helper.name not in sys.modules:
+            pytest.register_assert_rewrite(helper.name)
 
 # Started in the background, or under nohup: processes that tests start would inherit what is
 # ignored, and go on when a test ends them.

@@ -18,8 +18,8 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 from tests import conftest, results, time_budget
+from tests.kits import strict_metrics
 from tests.levels import level_of
-from tests.partitions.broker.ops import strict
 
 SCRIPTS = Path(__file__).resolve().parent.parent / ".ci"
 MARKERS = ("sim", "live", "slow", "guard", "soak")
@@ -191,7 +191,7 @@ def test_make_goes_on_to_the_guards_only_if_asked(targets, keep_going, monkeypat
 
 def test_an_assertion_of_a_shared_module_shows_its_values() -> None:
     with pytest.raises(AssertionError, match="assert 'up 1' == ''"):
-        strict.parse("up 1")
+        strict_metrics.parse("up 1")
 
 
 WORK = "import time\nwhile time.process_time() < 0.3: pass"

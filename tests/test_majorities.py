@@ -37,7 +37,7 @@ from raftlog.engine.reconfiguration import next_step
 from raftlog.testing.invariants.checker import InvariantChecker
 from raftlog.testing.invariants.history import Violation
 from raftlog.types import Configuration
-from tests.metadata.cluster.samples import registered, replica
+from tests.kits.metadata.samples import registered, replica
 
 NODES = (1, 2, 3, 4)
 VOTERS = tuple(map(replica, NODES))

@@ -27,8 +27,8 @@ NO_CODE = re.compile(
 )
 """Settings, files and loggers, and what tests make up."""
 ISOLATED_IN_EARLIER_RELEASES = [
-    ("tests/isolation/sitecustomize.py", "cli.input.destination"),
-    ("tests/isolation/sitecustomize.py", "partitions.tools.destination"),
+    ("tests/kits/isolation/sitecustomize.py", "cli.input.destination"),
+    ("tests/kits/isolation/sitecustomize.py", "partitions.tools.destination"),
 ]
 
 

@@ -14,7 +14,7 @@ import pytest
 from hatchling.builders.wheel import WheelBuilder
 
 from raftlog import free_ports
-from tests.live.example import EXAMPLES, Example, ended
+from tests.kits.live.example import EXAMPLES, Example, ended
 
 ROOT = Path(__file__).resolve().parent.parent
 PROJECT = ROOT / "packaging" / "store"

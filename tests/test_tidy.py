@@ -3,12 +3,16 @@
 import ast
 import re
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cache
 from importlib.util import resolve_name
 from pathlib import Path
 from typing import NamedTuple
 
+import pytest
+from grimp import ImportGraph
+
+from tests.import_rules import circles
 from tests.releases import interface
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -53,8 +57,8 @@ class Outline(NamedTuple):
     """Those that it defines, outside of functions and classes."""
     borrowed: set[str]
     """Full names of what it imports, and of the classes that it takes from imported modules."""
-    test_modules: set[str]
-    """Full names of the modules of tests that it imports, or imports from."""
+    from_tests: set[str]
+    """What it imports from `tests`, named relative to that package."""
 
 
 def statements(node: ast.AST) -> Iterator[ast.AST]:
@@ -76,8 +80,8 @@ def imported_tests(tree: ast.AST, folder: Path) -> set[str]:
                 for each in node.names
             ]
     package = ".".join(folder.relative_to(ROOT).parts)
-    found = (re.match(r"tests(\.\w+)*?\.test_\w+", resolve_name(each, package)) for each in names)
-    return {each[0] for each in found if each}
+    full = (resolve_name(each, package) for each in names)
+    return {each.removeprefix("tests.") for each in full if each.startswith("tests.")}
 
 
 @cache
@@ -139,27 +143,66 @@ def test_tests_wait_for_conditions_and_not_for_time() -> None:
     assert not offenders, report(offenders)
 
 
-def imports_of_test_modules() -> set[str]:
-    return {
-        f"{path.relative_to(ROOT)} imports {module}"
-        for path in python_files("tests")
-        for module in outline(path).test_modules
-    }
+def misplaced_imports(imports: Iterable[tuple[str, str]]) -> Iterator[str]:
+    """Judge pairs of a module and a name that it imports, both relative to `tests`.
+
+    A module directly in `tests` counts as a folder of its own.
+    """
+    folders = ImportGraph()
+    for importer, name in imports:
+        ours, theirs = importer.split(".")[0], name.split(".")[0]
+        if ".test_" in f".{name}":
+            yield f"{importer} imports {name}: move that into a kit"
+        elif ours == "kits" != theirs:
+            yield f"{importer} imports {name}: move that into tests/kits"
+        elif ours != theirs:
+            folders.add_import(importer=ours, imported=theirs)
+    for circle in circles(folders):
+        yield f"{circle}: move what these folders share into tests/kits"
 
 
-def test_test_modules_get_no_new_importers() -> None:
-    """Move what two modules share into a kit beside them. The list of old cases only shrinks."""
-    old = (ROOT / "tests/old_imports.txt").read_text().splitlines()
-    offenders = sorted(imports_of_test_modules().difference(old))
+def test_tests_share_code_through_kits() -> None:
+    offenders = list(
+        misplaced_imports(
+            (".".join(path.relative_to(ROOT / "tests").with_suffix("").parts), name)
+            for path in python_files("tests")
+            for name in sorted(outline(path).from_tests)
+        )
+    )
     assert not offenders, report(offenders)
 
 
-def test_imports_of_test_modules_are_found_in_every_form() -> None:
+@pytest.mark.parametrize(
+    "planted",
+    [
+        ("pages.test_a", "pages.test_b.helper"),
+        ("pages.kit", "pages.test_b"),
+        ("pages.kit", "test_levels"),
+        ("kits.a", "fuzz.store"),
+        ("kits.a", "levels.ROOT"),
+        ("live.b", "pages.b"),
+        ("releases.a", "pages.b"),
+    ],
+)
+def test_a_misplaced_import_is_found(planted: tuple[str, str]) -> None:
+    sound = [
+        ("pages.test_a", "pages.kit"),
+        ("pages.test_a", "live.a"),
+        ("live.test_a", "releases.ROOT"),
+        ("live.test_a", "kits.a"),
+        ("kits.a", "kits.b"),
+    ]
+    assert list(misplaced_imports(sound)) == []
+    assert len(list(misplaced_imports([*sound, planted]))) == 1
+
+
+def test_imports_from_tests_are_found_in_every_form() -> None:
     tree = ast.parse(
-        "import tests.cli.test_a; from tests.cli import kit, test_b; from . import test_c\n"
-        "def inner(): from .test_d import test_it; from ..cli.test_e import x; from .kit import y"
+        "import os, tests.pages.a; from tests.pages import b; from . import c\n"
+        "def inner(): from .d import x; from ..pages.e import y; from cli import f"
     )
-    assert imported_tests(tree, ROOT / "tests/cli") == {f"tests.cli.test_{x}" for x in "abcde"}
+    names = ("a", "b", "c", "d.x", "e.y")
+    assert imported_tests(tree, ROOT / "tests/pages") == {f"pages.{x}" for x in names}
 
 
 def test_nothing_was_left_for_later_in_a_comment() -> None:

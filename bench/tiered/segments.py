@@ -22,7 +22,7 @@ from partitions.broker.storage.remote.tier import Uploaded
 from partitions.broker.storage.states.controls import encode_tiering
 from raftlog.storage import Checkpoint
 from raftlog.types import Entry, EntryKind
-from tests.s3_server import S3Server
+from tests.kits.s3_server import S3Server
 
 TOPIC = "long"
 RECORDS, SEGMENT_BYTES = 1_000_000, 10**9

@@ -15,8 +15,8 @@ from partitions.clients.kafka import Client
 from partitions.clients.kafka.sockets import Sockets, run
 from partitions.clients.tools.admin.tiering.states import rows_with_tiers
 from partitions.clients.tools.admin.topics import TierState
-from tests import s3_server
-from tests.s3_server import S3Server
+from tests.kits import s3_server
+from tests.kits.s3_server import S3Server
 
 TIERED = {"remote.storage.enable": "true", "retention.ms": "-1"}
 RECORD_BYTES = 10_000

@@ -11,7 +11,7 @@ import pytest
 from cli.exits import ExitCode
 from metadata.cluster.settings.loading import BrokerSettings
 from raftlog.errors import CorruptLog, DiskFailed, Misconfigured
-from tests.cli.conftest import Runner
+from tests.kits.cli.runner import Runner
 
 TOML = """
 node.id = 4

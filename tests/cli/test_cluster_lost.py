@@ -12,7 +12,7 @@ PATIENCE_S = 30
 CLUSTER = """
 import sys
 from confluent_kafka import Producer
-from tests.cli.mock_cluster import mock_cluster
+from tests.kits.cli.mock_cluster import mock_cluster
 with mock_cluster() as cluster:
     cluster.fill("t", 0, [b"first"])
     print(cluster.bootstrap, flush=True)

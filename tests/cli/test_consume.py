@@ -17,7 +17,7 @@ from partitions.clients.tools.target import Target
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.records import Record, build_batch
 from partitions.protocol.records.header import MAGIC_AT
-from tests.partitions.clients.kafka.scripted import LEADER, ScriptedKafka
+from tests.kits.clients.scripted import LEADER, ScriptedKafka
 
 RESET = "-Xauto.offset.reset=latest"
 

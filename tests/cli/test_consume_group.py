@@ -12,8 +12,8 @@ from cli.records.group_reader import GroupReader
 from cli.shared_options import Address, Target
 from partitions.clients.kafka.read_ends import ReadEnds
 from partitions.clients.tools.errors import Differs, Failed
-from tests.cli.conftest import Runner
-from tests.cli.mock_cluster import PARTITIONS, MockCluster
+from tests.kits.cli.mock_cluster import PARTITIONS, MockCluster
+from tests.kits.cli.runner import Runner
 
 
 def committed(mock: MockCluster, group: str, topic: str) -> list[int]:

@@ -13,9 +13,9 @@ from partitions.clients.copy.cluster.describing import HIDDEN_TOPICS
 from partitions.clients.kafka import ClientError, FailureStage
 from partitions.clients.tools.errors import Invalid, PreconditionFailed
 from partitions.object_stores import cloud, cloud_errors
-from tests.partitions.clients.copy.kit import SECOND_US, Site
-from tests.partitions.clients.copy.stories import transaction
-from tests.partitions.clients.tools.admin.test_security import server
+from tests.kits.clients.copies import SECOND_US, Site
+from tests.kits.clients.copy_stories import transaction
+from tests.kits.clients.kafka import server
 
 
 def test_a_backup_needs_the_parent_of_its_folder(tmp_path):

@@ -12,9 +12,9 @@ from partitions.clients.tools.admin import broker_metrics
 from partitions.clients.tools.errors import Invalid
 from raftlog import free_ports
 from raftlog.addresses import Address
-from tests.mutants import caught
-from tests.partitions.clients.copy.kit import Site
-from tests.partitions.clients.copy.stories import ACLS_ON
+from tests.kits.clients.copies import Site
+from tests.kits.clients.copy_stories import ACLS_ON
+from tests.kits.mutants import caught
 
 TOKEN = "a-token-of-some-length"
 

@@ -17,9 +17,9 @@ from partitions.clients.kafka.groups.share_consumer import ACCEPT, REJECT, Share
 from partitions.protocol.records import Record
 from partitions.testing.reading import bounds, latest, visible
 from partitions.testing.transactions import SimCommitter
-from tests.cli.conftest import send_commands_to
-from tests.partitions.clients.copy.kit import BY_TIMESTAMPS, COMPACTED, Site, committed, pause
-from tests.soak import first
+from tests.kits.cli.runner import send_commands_to
+from tests.kits.clients.copies import BY_TIMESTAMPS, COMPACTED, Site, committed, pause
+from tests.kits.soak import first
 
 DAY_MS = 5000
 TOPICS = {

@@ -13,7 +13,7 @@ from partitions.clients.tools.admin.log_dirs import row, topic_sizes, without_co
 from partitions.clients.tools.admin.quorum import describe, summarize
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.cli.conftest import Runner, answering
+from tests.kits.cli.runner import Runner, answering
 
 Q, D = wire.describe_quorum, wire.describe_log_dirs
 AT = Address("host", 9001)

@@ -15,11 +15,11 @@ from partitions.protocol import wire
 from partitions.testing import SimCluster
 from partitions.testing.logs import quiet_logs
 from partitions.testing.network import SimConnection
+from tests.cli.acl_settings import ACLS
 from tests.cli.commands import OF_CLUSTERS
-from tests.cli.conftest import send_commands_to
-from tests.partitions.broker.storage.kit import batch
+from tests.kits.broker.storage import batch
+from tests.kits.cli.runner import send_commands_to
 
-ACLS = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 ALL_PERMISSIONS = {**ACLS, "super.users": "User:ANONYMOUS"}
 
 NAMED = {

@@ -16,8 +16,9 @@ from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.wire import ApiKey
 from partitions.testing import SimCluster
-from tests.cli.conftest import Runner
-from tests.cli.simulated_groups import T0, T1, Broker
+from tests.cli.groups import described
+from tests.kits.cli.runner import Runner
+from tests.kits.cli.simulated_groups import T0, T1, Broker
 
 IDLE = {T0: 40, T1: 5}
 SOON = ("--timeout", "0.5")
@@ -32,11 +33,6 @@ def broker(quorate: Runner, quiet: None, monkeypatch: pytest.MonkeyPatch) -> Bro
     broker.commit("busy", {T0: 90})
     broker.join("busy")
     return broker
-
-
-def described(quorate: Runner, group: str) -> Any:
-    (found,) = json.loads(quorate("group", "describe", group, "-o", "json").out)
-    return found
 
 
 def test_groups_are_listed_by_name_state_and_type(quorate: Runner, broker: Broker) -> None:

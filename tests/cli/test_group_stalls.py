@@ -10,10 +10,10 @@ from partitions.protocol.errors import ErrorCode
 from partitions.protocol.records import Record, build_batch
 from partitions.protocol.wire import ApiKey
 from partitions.testing.transactions import SimCommitter, TransactionalProducer
-from tests.cli.simulated_groups import SETTINGS, T0, T1, Broker
-from tests.cli.test_group import described
-from tests.partitions.broker.api.streams_groups.kit import heartbeat_request
-from tests.partitions.sim.stories import wait
+from tests.cli.groups import described
+from tests.kits.broker.streams_groups import heartbeat_request
+from tests.kits.cli.simulated_groups import SETTINGS, T0, T1, Broker
+from tests.kits.sim.stories import wait
 
 NAME = "import\x1b[2J"
 

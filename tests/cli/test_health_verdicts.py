@@ -14,10 +14,9 @@ from partitions.protocol import wire
 from partitions.protocol.health_causes import HealthCause, HealthWarning, of_partitions, told
 from partitions.testing import SimCluster
 from raftlog.boundary import watching
-from tests.cli.conftest import send_commands_to
-from tests.cli.test_failures import ACLS
-from tests.cli.test_pending_operations import level, scene
-from tests.partitions.kit import batch_of
+from tests.cli.acl_settings import ACLS
+from tests.cli.pending_operations import level, scene, slow_down_copies
+from tests.kits.cli.runner import send_commands_to
 
 __all__ = ["level", "scene"]
 
@@ -27,13 +26,6 @@ with_acls = pytest.mark.parametrize("simulated", [OPEN_WITHOUT_ACLS], indirect=T
 
 def health(quorate):
     return json.loads(quorate("cluster", "health", "-o", "json").out)
-
-
-def slow_down_copies(scene):
-    for _ in range(6):
-        scene.cluster.run(scene.client.produce("t", 0, batch_of(bytes(600_000))))
-    scene.ask("topic alter t -c leader.replication.throttled.replicas=*")
-    scene.ask("config set --cluster leader.replication.throttled.rate=1000")
 
 
 def test_lists_begin_with_the_topics_of_users():

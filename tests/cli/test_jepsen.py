@@ -28,8 +28,8 @@ from jepsen.reports import bug_report
 from jepsen.systems import SYSTEMS
 from jepsen.systems.system import System
 from raftlog import __version__
-from tests.cli.conftest import Result, Runner
-from tests.jepsen.memory import Memory, MemorySystem, RefusingClient
+from tests.kits.cli.runner import Result, Runner
+from tests.kits.memory_system import Memory, MemorySystem, RefusingClient
 
 
 class Nothing(Memory):

@@ -16,8 +16,8 @@ from partitions.clients.kafka import (
 from partitions.clients.kafka.groups import descriptions
 from partitions.protocol import wire
 from partitions.protocol.internal_topics import CONSUMER_OFFSETS
-from tests.partitions.kit import batch_of
-from tests.partitions.sim.test_operations import scraped
+from tests.kits.sim.clusters import batch_of
+from tests.kits.sim.scraping import scraped
 
 FIRST = TopicPartition("t", 0)
 

@@ -1,10 +1,8 @@
 """`quorate log dump`: everything is shown, damage where it is, and nothing is changed."""
 
-import json
 import shutil
 from pathlib import Path
 from random import Random
-from typing import Any
 
 import pytest
 
@@ -31,10 +29,10 @@ from raftlog.disk.properties import LOCK_NAME, DirectoryLock, Properties, write_
 from raftlog.engine.opening import open_log
 from raftlog.types import METADATA_GROUP, Configuration, Entry, EntryKind, ReplicaId
 from raftlog.wal.wal import Wal
-from tests.cli.conftest import Runner
-from tests.cli.test_recover import files
-from tests.partitions.broker.api.transactionkit import NAME, OPEN, PRODUCER, transaction_record
-from tests.partitions.broker.recover import kit
+from tests.cli.data_files import damaged, dump, files, flip
+from tests.kits.broker import recovery
+from tests.kits.broker.transactions import NAME, OPEN, PRODUCER, transaction_record
+from tests.kits.cli.runner import Runner
 
 ME = ReplicaId(1, bytes(range(16)))
 CREATION = Creation(b"t" * 16, "words", 0, (ME,))
@@ -84,23 +82,8 @@ def data(tmp_path: Path) -> Path:
     return root
 
 
-def dump(quorate: Runner, *arguments: str) -> tuple[int, list[dict[str, Any]]]:
-    result = quorate("log", "dump", *arguments, "-o", "json")
-    return result.code, [json.loads(line) for line in result.out.splitlines()]
-
-
 def segment(data: Path, number: int, suffix: str = "log") -> Path:
     return data / f"partitions/1-words-0/{2 * number:020d}.{suffix}"
-
-
-def damaged(lines: list[dict[str, Any]]) -> list[tuple[str, int | None]]:
-    return [(Path(each["file"]).name, each["at"]) for each in lines if each["damage"]]
-
-
-def flip(path: Path, at: int) -> None:
-    content = bytearray(path.read_bytes())
-    content[at] ^= 1
-    path.write_bytes(content)
 
 
 def test_every_kind_of_file_is_shown_and_none_is_changed(quorate: Runner, data: Path) -> None:
@@ -175,7 +158,7 @@ def test_transactions_are_shown_and_records_of_internal_topics_decoded(
 
 
 def test_metadata_records_are_decoded(quorate: Runner, tmp_path: Path) -> None:
-    data = kit.write_to(kit.disks()[kit.BEHIND], tmp_path / "data")
+    data = recovery.write_to(recovery.disks()[recovery.BEHIND], tmp_path / "data")
     before = files(data)
     # A crash left them in the write-ahead log only.
     code, lines = dump(quorate, str(data), "--only", "wal", "--records")
@@ -184,7 +167,7 @@ def test_metadata_records_are_decoded(quorate: Runner, tmp_path: Path) -> None:
     assert types[0] == "ClusterCreated"
     assert {"BrokerRegistered", "TopicCreated", "PartitionAssigned"} <= set(types)
     (topic,) = [each for each in lines if each.get("type") == "TopicCreated"]
-    assert topic["name"] == kit.TOPIC
+    assert topic["name"] == recovery.TOPIC
     assert files(data) == before
 
 

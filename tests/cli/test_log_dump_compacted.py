@@ -11,9 +11,9 @@ from partitions.protocol.log_config import LogConfig
 from partitions.protocol.records import Record, build_batch
 from raftlog.disk.fs import OsFileSystem
 from raftlog.types import Entry, EntryKind
-from tests.cli.conftest import Runner
-from tests.cli.test_log_dump import damaged, dump, flip
-from tests.partitions.broker.storage.kit import CREATION
+from tests.cli.data_files import damaged, dump, flip
+from tests.kits.broker.storage import CREATION
+from tests.kits.cli.runner import Runner
 
 PARTITION = "1-words-0"
 ALL = 1 << 62

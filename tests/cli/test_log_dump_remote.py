@@ -7,8 +7,8 @@ from cli.offline.dump.segments import zero_body
 from partitions.broker.storage.remote.tier import DropRemote, LocalTrim, Uploaded
 from partitions.broker.storage.states.controls import encode_tiering
 from raftlog.types import EntryKind
-from tests.partitions.broker.storage.kit import PATH
-from tests.partitions.broker.storage.remote.tiered import LARGE, Tiered, rows
+from tests.kits.broker.storage import PATH
+from tests.kits.broker.tiered import LARGE, Tiered, rows
 
 
 def test_entries():

@@ -16,7 +16,7 @@ import raftlog
 from cli.exits import ExitCode
 from cli.main import COMMANDS, cli
 from metadata.cluster.feature_levels import LEVEL_MAX
-from tests.cli.conftest import Runner
+from tests.kits.cli.runner import Runner
 
 
 def commands() -> Iterator[tuple[tuple[str, ...], click.Command]]:

@@ -6,7 +6,6 @@ import socket
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -14,14 +13,8 @@ import pytest
 
 import metadata.blocking
 from cli.exits import ExitCode
-from tests.cli.conftest import Result, Runner
-from tests.metadata.store.host.test_store import free_ports
-
-QUORATE = [sys.executable, "-m", "cli.main", "meta"]
-
-
-def free_address() -> str:
-    return f"127.0.0.1:{free_ports(1)[0]}"
+from tests.kits.cli.runner import Result, Runner
+from tests.kits.store.served import QUORATE, free_address, served
 
 
 @pytest.fixture(scope="module")
@@ -30,21 +23,6 @@ def address(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     address = free_address()
     with metadata.blocking.open(tmp_path_factory.mktemp("store"), address):
         yield address
-
-
-@contextmanager
-def served(directory: Path, address: str, *options: str) -> Iterator[subprocess.Popen[bytes]]:
-    """`serve` as a process that ends in good order."""
-    command = [*QUORATE, "serve", "-d", str(directory), "-a", address, "-o", "json", *options]
-    with subprocess.Popen(command, stdout=subprocess.PIPE) as member:
-        try:
-            assert member.stdout is not None
-            assert json.loads(member.stdout.readline())["address"] == address
-            yield member
-            member.terminate()
-            assert member.wait(30) == ExitCode.OK
-        finally:
-            member.kill()
 
 
 def test_a_command_that_prints_no_table_starts_without_rich(address: str) -> None:

@@ -10,8 +10,8 @@ from metadata.store.operations import Put
 from partitions.broker.assembly.store_root import FILE_NAME
 from partitions.testing import SimCluster
 from raftlog.disk.fs import replace_file
-from tests.partitions.broker.recover.kit import write_to
-from tests.partitions.sim.test_store import SETTINGS, member, value, write
+from tests.kits.broker.recovery import write_to
+from tests.kits.sim.store import SETTINGS, member, value, write
 
 RESET = ("meta", "user", "reset-root", "--data-dir")
 

@@ -7,9 +7,8 @@ from cli.exits import ExitCode
 from cli.input import pointers
 from cli.main import cli
 from metadata.cluster.decisions import stops
-from tests.cli.test_health_verdicts import slow_down_copies
-from tests.cli.test_pending_operations import level, scene
-from tests.partitions.broker.storage.kit import batch
+from tests.cli.pending_operations import level, scene, slow_down_copies
+from tests.kits.broker.storage import batch
 
 __all__ = ["level", "scene"]
 

@@ -7,8 +7,8 @@ import pytest
 from cli.records.parsing import TextOptions, text_records
 from partitions.testing import SimCluster
 from partitions.testing.network import SimConnection
-from tests.cli.conftest import send_commands_to
-from tests.partitions.broker.storage.kit import batch
+from tests.kits.broker.storage import batch
+from tests.kits.cli.runner import send_commands_to
 
 SETTINGS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",

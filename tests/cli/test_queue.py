@@ -17,29 +17,15 @@ from cli.exits import ExitCode
 from partitions.clients.kafka import ClientError, FailureStage, TopicPartition
 from partitions.clients.kafka.groups import resets
 from partitions.clients.kafka.groups.descriptions import GroupProtocol
-from partitions.clients.kafka.groups.share_consumer import (
-    ACCEPT,
-    REJECT,
-    RELEASE,
-    RENEW,
-    UNUSED,
-    AcquiredRecord,
-    PartitionId,
-)
+from partitions.clients.kafka.groups.share_consumer import ACCEPT, REJECT, RELEASE, AcquiredRecord
 from partitions.clients.tools.admin import share_counts
-from partitions.protocol.records.record import Record
 from partitions.protocol.wire import ApiKey
-from tests.cli.conftest import Runner
-from tests.cli.simulated_groups import Broker
+from tests.cli.fake_queue import FakeMember, message
+from tests.kits.cli.runner import Runner
+from tests.kits.cli.simulated_groups import Broker
 
 DELIVERIES = 3
 PATIENCE_S = 30.0
-SESSION: Any = SimpleNamespace(lock_s=30.0, is_closed=False)
-
-
-def message(offset: int = 0, deliveries: int = 1, **fields: Any) -> AcquiredRecord:
-    record = Record(offset=offset, timestamp=5, **{"value": b"text", **fields})
-    return AcquiredRecord(PartitionId(bytes(16), 0), record, deliveries, SESSION)
 
 
 @pytest.mark.parametrize(
@@ -74,41 +60,6 @@ def test_keys_and_headers_are_variables() -> None:
         b"MESSAGE_DELIVERY": b"2",
         b"MESSAGE_HEADER_TRACE_ID": b"7",
     }
-
-
-class FakeMember:
-    """A queue without brokers."""
-
-    def __init__(self, count: int) -> None:
-        self.waiting = [message(offset) for offset in range(count)]
-        self.locked: set[int] = set()
-        self.locked_max = 0
-        self.unused: list[int] = []
-        self.renewed = Event()
-        self.acknowledged: list[int] = []
-
-    async def keep(self) -> None:
-        pass
-
-    async def fetch(self, count: int, wait_s: float) -> list[AcquiredRecord]:
-        found, self.waiting = self.waiting[:count], self.waiting[count:]
-        self.locked |= {each.record.offset for each in found}
-        self.locked_max = max(self.locked_max, len(self.locked))
-        return found
-
-    async def acknowledge_due(self, due):
-        return {position: await self.acknowledge(*each) for position, each in enumerate(due)}
-
-    async def acknowledge(self, each: AcquiredRecord, kind: int) -> None:
-        if kind == RENEW:
-            self.renewed.set()
-            return
-        self.locked.remove(each.record.offset)
-        if kind == UNUSED:
-            self.unused.append(each.record.offset)
-            self.waiting.insert(0, each)
-        else:
-            self.acknowledged.append(each.record.offset)
 
 
 def test_a_worker_locks_only_what_it_works_on(monkeypatch) -> None:

@@ -5,7 +5,7 @@ import pytest
 from cli.exits import ExitCode, exit_code
 from partitions.clients.tools.errors import Failed
 from partitions.clients.tools.security.quotas import parse, shown
-from tests.cli.conftest import Runner
+from tests.kits.cli.runner import Runner
 
 
 @pytest.mark.parametrize(

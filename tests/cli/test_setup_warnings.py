@@ -16,11 +16,11 @@ from cli.exits import ExitCode
 from metadata.cluster.settings import load_settings
 from partitions.clients.tools.provisioning import lint
 from raftlog.system import kernel
-from tests.containers.engine import PACKAGING
-from tests.node_certificates import issue
-from tests.pages.blocks import blocks
-from tests.pages.cluster import OWN_SECRET
-from tests.pages.reader import block_of
+from tests.kits.node_certificates import issue
+from tests.kits.pages.blocks import blocks
+from tests.kits.pages.cluster import OWN_SECRET
+from tests.kits.pages.reader import block_of
+from tests.kits.programs.containers import PACKAGING
 
 GUIDES = PACKAGING.parent / "docs/operate"
 DEPLOYED = block_of("operate/deploy.md", "node.id = 1")

@@ -11,7 +11,7 @@ import pytest
 from jepsen.checkers.coverage import Coverage
 from partitions.broker.storage import OutOfOrderSequence
 from partitions.broker.storage.states.producers import ProducerTable
-from tests.cli.conftest import Runner
+from tests.kits.cli.runner import Runner
 
 
 @pytest.fixture(autouse=True)

@@ -7,7 +7,8 @@ import pyarrow
 import pytest
 
 from cli.sql import results
-from tests.partitions.clients.tools.tables.conftest import registry, topics
+from tests.kits.clients.registry_server import registry
+from tests.kits.clients.table_topics import topics
 
 __all__ = ["registry", "topics"]
 

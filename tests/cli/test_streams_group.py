@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from partitions.clients.kafka import TopicPartition, topics
-from tests.cli.conftest import Runner
-from tests.cli.simulated_groups import T0, T1, Broker
-from tests.partitions.broker.api.streams_groups.kit import heartbeat_request, topology
+from tests.kits.broker.streams_groups import heartbeat_request, topology
+from tests.kits.cli.runner import Runner
+from tests.kits.cli.simulated_groups import T0, T1, Broker
 
 TASKS = ("active_tasks", "standby_tasks", "warmup_tasks")
 WORDS, COUNTS = "app-words-repartition", "app-counts-changelog"

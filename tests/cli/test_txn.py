@@ -12,8 +12,8 @@ from partitions.protocol.internal_topics import TRANSACTION_STATE
 from partitions.protocol.records import parse_header
 from partitions.testing import SimCluster
 from partitions.testing.tasks import Promise
-from tests.cli.conftest import Runner, send_commands_to
-from tests.partitions.kit import TIME_MS, batch_of
+from tests.kits.cli.runner import Runner, send_commands_to
+from tests.kits.sim.clusters import TIME_MS, batch_of
 
 pytestmark = pytest.mark.usefixtures("quiet")
 

@@ -21,9 +21,9 @@ from partitions.clients.kafka import ClientError
 from partitions.clients.kafka.groups.share_consumer import RENEW
 from partitions.protocol.errors import ErrorCode
 from raftlog import launcher
-from tests.cli.test_queue import FakeMember
-from tests.live.waiting import wait_for
-from tests.metadata.store.host.conftest import member  # noqa: F401
+from tests.cli.fake_queue import FakeMember
+from tests.kits.live.waiting import wait_for
+from tests.kits.store.lone_member import member  # noqa: F401
 
 PATIENCE_S = 60
 CHILD = "sh -c 'echo began; exec sleep 100'"

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from jepsen.systems.kafka_jars import MissingTool
-from tests.containers.engine import PACKAGING, PATIENCE_S, Spec
-from tests.interop import conda, kubernetes
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
+from tests.kits.programs import conda, kubernetes
+from tests.kits.programs.containers import PACKAGING, PATIENCE_S, Spec
 
 CHART = PACKAGING / "helm/quorate"
 IMAGE = {"image": {"repository": "registry.example/quorate", "tag": "1"}}

@@ -13,9 +13,9 @@ import trustme
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
-from tests.containers.engine import PATIENCE_S, open_engine, wait_until_healthy
 from tests.containers.release import Release, control_plane
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
+from tests.kits.programs.containers import PATIENCE_S, open_engine, wait_until_healthy
 
 pytestmark = pytest.mark.soak
 

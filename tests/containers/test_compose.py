@@ -9,8 +9,14 @@ import pytest
 import trustme
 
 from jepsen.systems.kafka_jars import MissingTool
-from tests.containers.engine import PACKAGING, Spec, instruction, open_engine, wait_until_healthy
-from tests.interop import conda
+from tests.kits.programs import conda
+from tests.kits.programs.containers import (
+    PACKAGING,
+    Spec,
+    instruction,
+    open_engine,
+    wait_until_healthy,
+)
 
 pytestmark = pytest.mark.soak
 

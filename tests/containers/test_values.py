@@ -15,9 +15,9 @@ from cli.container.uninstall import _HEADLESS
 from cli.monitoring.alerts import as_yaml, rule_file
 from jepsen.systems.kafka_jars import MissingTool
 from partitions.clients.tools.provisioning import lint
-from tests.containers.engine import PACKAGING, PATIENCE_S
 from tests.containers.release import CHART
-from tests.interop import conda
+from tests.kits.programs import conda
+from tests.kits.programs.containers import PACKAGING, PATIENCE_S
 
 pytestmark = pytest.mark.soak
 

@@ -5,7 +5,7 @@ from metadata.store.etcd.gateway.json_messages import write
 from tests.fuzz import divided, joined
 from tests.fuzz.requests import methods, sessions
 from tests.fuzz.store import AUTH, BYTEWISE, TOKENS, converse
-from tests.metadata.store.etcd.gateway.client import GatewayClient, chunk, post
+from tests.kits.store.gateway_client import GatewayClient, chunk, post
 
 FRAMED, NO_STORE = 8, 16
 """Without a store, inputs run many times as fast."""

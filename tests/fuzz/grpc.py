@@ -7,7 +7,7 @@ from metadata.store.etcd.grpc.frames import DATA, FRAME_BYTES_MAX, frame
 from tests.fuzz import divided, joined
 from tests.fuzz.requests import methods, sessions
 from tests.fuzz.store import AUTH, TOKENS, converse
-from tests.metadata.store.etcd.grpc.client import START, headers
+from tests.kits.store.grpc_client import START, headers
 
 OPEN, GZIP, UNFRAMED, NEEDS_LEADER = 4, 8, 16, 32
 """Flags; the lowest two bits choose the token. The next item of a method continues an OPEN call."""

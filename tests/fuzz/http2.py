@@ -7,7 +7,7 @@ from metadata.store.etcd.grpc.frames import frame
 from tests.fuzz import divided, joined
 from tests.fuzz.requests import sessions
 from tests.fuzz.store import AUTH, BYTEWISE, LATE_READER, TOKENS, converse
-from tests.metadata.store.etcd.grpc.client import FIELDS, START, GrpcClient, data, packed
+from tests.kits.store.grpc_client import FIELDS, START, GrpcClient, data, packed
 
 FRAMED, NO_STORE = 8, 16
 """Without a store, inputs run many times as fast."""

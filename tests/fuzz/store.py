@@ -19,7 +19,7 @@ from metadata.store.state.feature_levels import LEVEL_MAX
 from metadata.store.state.untrusted import restored
 from raftlog.addresses import is_address
 from raftlog.types import Buffer
-from tests.metadata.store.virtual import VirtualStore
+from tests.kits.store.virtual import VirtualStore
 
 AUTH, BYTEWISE, LATE_READER = 1, 2, 4
 """Options of an input."""

@@ -8,7 +8,7 @@ from random import Random
 
 from cli.terminal import exact_json
 from partitions.clients.registry.formats import InvalidData
-from tests.partitions.clients.registry.formats.kit import parsed, record
+from tests.kits.clients.schema_formats import parsed, record
 
 TYPES = [
     *("null", "boolean", "int", "long", "float", "double", "bytes", "string"),

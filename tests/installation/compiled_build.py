@@ -10,7 +10,7 @@ import pytest
 from hatchling.builders.wheel import WheelBuilder
 
 from raftlog.launcher import compiled
-from tests.live.cluster import ROOT, running
+from tests.kits.live.cluster import ROOT, running
 
 USE = "from raftlog.launcher import compiled; compiled.use()\n"
 SEEDS = int(os.environ.get("SEEDS", "1"))

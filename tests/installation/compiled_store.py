@@ -9,8 +9,8 @@ import pytest
 import metadata.blocking
 from metadata.store.etcd import messages
 from raftlog.launcher import compiled
-from tests.cli.test_meta import free_address, served
 from tests.installation.compiled_build import SEEDS, python, same_in_both
+from tests.kits.store.served import free_address, served
 
 WRITES = """
 import cbor2

@@ -20,8 +20,8 @@ from pathlib import Path
 
 from hatchling.builders.sdist import SdistBuilder
 
-from tests.installation.test_wheel import PATIENCE_S, build, run
-from tests.live.cluster import ROOT
+from tests.installation.wheels import PATIENCE_S, build, run
+from tests.kits.live.cluster import ROOT
 
 LONG_STEP_S = 1800
 """The time limit of pip and of a run of many tests, which is that of any one test."""

@@ -34,7 +34,7 @@ from partitions.protocol.records import (
     stamp,
 )
 from partitions.testing import SimCluster
-from tests.partitions.broker.api.fakes import FakeReplica, ManualReactor
+from tests.kits.broker.fakes import FakeReplica, ManualReactor
 
 NUMBERS = (-(2**63), -1, 0, 5, 2**62 - 1, 2**62, 2**63 - 1)
 """Compiled code keeps integers from 2**62 on in another form."""

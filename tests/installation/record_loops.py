@@ -29,7 +29,7 @@ from partitions.protocol.records.scan import latest_timestamp, scan_records
 from partitions.protocol.records.unpacking import unpacked
 from partitions.testing.logs import quiet_logs
 from tests.installation.offset_loops import show_commits, show_offsets
-from tests.partitions.broker.storage.compaction.world import DIRECTORY, World
+from tests.kits.broker.compaction import DIRECTORY, World
 
 NOW_MS = 1_700_000_000_000
 EXTREMES = (-(2**69), -(2**63), -2, -1, 0, 64, 2**31, 2**62 - 1, 2**62, 2**63 - 1, 2**63, 2**69 - 1)

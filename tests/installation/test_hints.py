@@ -5,8 +5,8 @@ import tomllib
 
 import pytest
 
-from tests.installation.project import OURS
-from tests.live.cluster import ROOT
+from tests.kits.live.cluster import ROOT
+from tests.kits.project import OURS
 
 FROM_PYPI = re.compile(
     r"""(?:(?:pip[x3]?|uv\s+tool)\s+(?:install|run)|uv\s+add|uvx)\s+(?:-\S+\s+)*\\?['"]?"""

@@ -9,9 +9,9 @@ from contextlib import contextmanager
 import pytest
 
 from raftlog.launcher import compiled
-from tests.installation.test_compiled import build, python, tree  # noqa: F401
-from tests.live.cluster import ROOT, exists
-from tests.live.waiting import wait_for
+from tests.installation.small_tree import build, python, tree  # noqa: F401
+from tests.kits.live.cluster import ROOT, exists
+from tests.kits.live.waiting import wait_for
 
 PATIENCE_S = 240
 SCRIPT = "packaging/compiler/meanwhile.py"

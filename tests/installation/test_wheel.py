@@ -1,7 +1,5 @@
 """The wheel in a new environment. `make interop ONLY=install` has the other ways to install."""
 
-import os
-import subprocess
 import sys
 import sysconfig
 import venv
@@ -13,11 +11,11 @@ from hatchling.builders.sdist import SdistBuilder
 from hatchling.builders.wheel import WheelBuilder
 
 from raftlog import __version__, launcher
-from tests.installation import project
-from tests.installation.project import LIBRARIES, OURS, STANDARD
-from tests.live.cluster import ROOT
+from tests.installation.wheels import build, run
+from tests.kits import project
+from tests.kits.live.cluster import ROOT
+from tests.kits.project import LIBRARIES, OURS, STANDARD
 
-PATIENCE_S = 300
 SITE = "lib/python{}.{}/site-packages".format(*sys.version_info)
 WHOSE = f"print(*[hasattr(__import__(name), 'OWN') for name in {OURS}])"
 LATE_FINDER = """
@@ -37,28 +35,6 @@ if __name__ == "__main__":
         of_worker = pool.apply(users)
     print(users(), of_worker, os.environ["PYTHONPATH"])
 """
-
-
-def run(*command, cwd="/", patience_s=PATIENCE_S, **variables):
-    inherited = {k: v for k, v in os.environ.items() if not k.startswith(("PYTHON", "PYTEST"))}
-    done = subprocess.run(
-        command,
-        cwd=cwd,
-        env=inherited | variables,
-        capture_output=True,
-        text=True,
-        timeout=patience_s,
-        check=False,
-    )
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
-
-
-def build(folder, kind):
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv(launcher.compiled.VARIABLE, "0")  # compiling takes minutes
-        (wheel,) = WheelBuilder(str(ROOT)).build(directory=str(folder), versions=[kind])
-    return wheel
 
 
 @pytest.fixture(scope="module")

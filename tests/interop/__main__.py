@@ -50,7 +50,7 @@ from tests.interop.programs.program import Program
 from tests.interop.results import ERRORS, FAILED, PASSED, SKIPPED, Result, contained, result_of
 from tests.interop.shapes import readers as shapes
 from tests.interop.tools import BOOTSTRAP, CALLS, Call
-from tests.live.cluster import running
+from tests.kits.live.cluster import running
 
 PASSING = Path(__file__).with_name("passing.txt")
 FILE = "FILE"

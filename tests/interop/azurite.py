@@ -11,8 +11,8 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 from raftlog import free_ports
-from tests.interop import npm
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
+from tests.kits.programs import npm
 
 VERSION = "3.37.0"
 PROGRAM = npm.BUILD / "azurite/node_modules/azurite/dist/src/blob/main.js"

@@ -31,7 +31,7 @@ from tests.interop.old_clients.cluster import Cluster, now_ms, running, send
 from tests.interop.old_clients.processes import PATIENCE_S, Member, Message, compare, member
 from tests.interop.old_clients.rows import attempt
 from tests.interop.results import Result
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 COMPACT = {"cleanup.policy": "compact"}
 BLOCK_BYTES = 64 * 1024

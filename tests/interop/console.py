@@ -2,7 +2,7 @@
 
 import re
 
-from tests.cli.servers.console.process import get, serving
+from tests.kits.cli.console_process import get, serving
 
 PAGES = {
     "/": r"(?s)The broker serves.*Plots need the metrics.*Controller",

@@ -7,7 +7,7 @@ from confluent_kafka import Consumer, Producer
 from partitions.clients.kafka import Address, Client, CoordinatorDestination, sockets, topics
 from partitions.clients.kafka.groups.share_consumer import JOINS, heartbeat
 from partitions.protocol import wire
-from tests.partitions.broker.api.streams_groups.kit import heartbeat_request
+from tests.kits.broker.streams_groups import heartbeat_request
 
 PATIENCE_S = 30.0
 

@@ -5,10 +5,10 @@ import secrets
 import sys
 import traceback
 
-from tests.containers import podman as engine
-from tests.containers.engine import PACKAGING, PATIENCE_S
 from tests.interop.results import ERRORS, FAILED, PASSED, Result
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
+from tests.kits.programs import podman as engine
+from tests.kits.programs.containers import PACKAGING, PATIENCE_S
 
 PREFIX = "image: "
 IMAGE = "localhost/quorate"

@@ -20,9 +20,9 @@ from hatchling.builders.sdist import SdistBuilder
 from hatchling.builders.wheel import WheelBuilder
 
 from jepsen.systems.kafka_jars import MissingTool
-from tests.installation import project
 from tests.interop.results import ERRORS, PASSED, Result, failed
-from tests.live.cluster import ROOT
+from tests.kits import project
+from tests.kits.live.cluster import ROOT
 
 PATIENCE_S = 600
 ROWS = {

@@ -20,11 +20,11 @@ from jepsen.systems.kafka_jars import MissingTool
 from jepsen.systems.store import StoreAsEtcd
 from raftlog import free_ports
 from tests.interop.etcd import servers
-from tests.interop.kubernetes import process
 from tests.interop.results import ERRORS, PASSED, Result, failed
-from tests.live.cluster import Cluster, running
-from tests.live.conftest import command
-from tests.live.waiting import wait_for
+from tests.kits.live.cluster import Cluster, running
+from tests.kits.live.command import command
+from tests.kits.live.waiting import wait_for
+from tests.kits.programs.kubernetes import process
 
 PREFIX = "monitoring:"
 PATIENCE_S = 90.0

@@ -10,10 +10,10 @@ from jepsen.links import namespaces
 from jepsen.systems import kafka_jars
 from jepsen.systems.kafka import KafkaSystem
 from tests.interop.results import FAILED, PASSED, Result
-from tests.live.waiting import wait_for
-from tests.pages.cluster import checkout, deploy
-from tests.pages.machines import Machine, Site, open_site
-from tests.pages.reader import SOON_S, reading
+from tests.kits.live.waiting import wait_for
+from tests.kits.pages.cluster import checkout, deploy
+from tests.kits.pages.machines import Machine, Site, open_site
+from tests.kits.pages.reader import SOON_S, reading
 
 NAME = "moving from Kafka, as in the manual"
 KAFKA = 5

@@ -22,7 +22,7 @@ from tests.interop.programs.program import DONE_S, PARTITIONS
 from tests.interop.programs.streams import Streams
 from tests.interop.programs.survival import CAUGHT_UP_S, catch_up
 from tests.interop.results import FAILED, PASSED, Result
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 NAME = "moving a Kafka Streams application"
 

@@ -4,8 +4,8 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from tests.interop import conda
 from tests.interop.results import FAILED, PASSED, Result, result_of
+from tests.kits.programs import conda
 from tests.platforms import job
 
 ROOT = Path(__file__).resolve().parents[2]

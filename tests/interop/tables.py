@@ -9,7 +9,7 @@ import pytest
 
 from jepsen.systems.kafka import KafkaSystem
 from tests.interop.results import FAILED, PASSED, Result
-from tests.partitions.clients.tools.tables.reading import CHECKS, Topic
+from tests.kits.clients.table_reading import CHECKS, Topic
 
 NAME = "tables: read_table reads Apache Kafka"
 

@@ -21,13 +21,14 @@ from jepsen.systems import kafka_jars as jars
 from jepsen.systems.kafka import KafkaSystem
 from metadata.cluster.settings.loading import environment_name
 from raftlog import free_ports, launcher
-from tests.interop import azurite, conda
+from tests.interop import azurite
 from tests.interop.results import FAILED, PASSED, Result, contained
 from tests.interop.tools import CONFIGS, CONSUMER, TOPICS
-from tests.live.cluster import running
-from tests.live.conftest import command
-from tests.live.waiting import wait_for
-from tests.s3_server import ACCESS_KEY, BUCKET, SECRET_KEY, without_cloud_variables
+from tests.kits.live.cluster import running
+from tests.kits.live.command import command
+from tests.kits.live.waiting import wait_for
+from tests.kits.programs import conda
+from tests.kits.s3_server import ACCESS_KEY, BUCKET, SECRET_KEY, without_cloud_variables
 
 PREFIX = "tiered:"
 PATIENCE_S = 120.0

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.live.cluster import ROOT
+from tests.kits.live.cluster import ROOT
 
 pytestmark = pytest.mark.guard
 

@@ -18,7 +18,7 @@ from jepsen.live.runner import LivePlan, RunProgress
 from jepsen.systems import SYSTEMS
 from jepsen.workloads.register import RegisterWorkload
 from raftlog import free_ports
-from tests.jepsen.memory import MemorySystem, RefusingClient
+from tests.kits.memory_system import MemorySystem, RefusingClient
 
 OPTIONS = runs.RunOptions(
     "memory", "register", LivePlan(["kill:one"], 0.2, seed=1, are_named=False)

@@ -14,7 +14,7 @@ from jepsen.systems.processes import Processes
 from jepsen.user_errors import TRACEBACK, check_result, check_system, new_workload
 from jepsen.workloads import WORKLOADS
 from jepsen.workloads.results import RESULTS, table
-from tests.jepsen.memory import MemorySystem
+from tests.kits.memory_system import MemorySystem
 
 OPERATIONS = [(kind, f) for kind, results in RESULTS.items() for f in results]
 PAGE = Path(__file__).parents[2] / "docs/jepsen/adapters.md"

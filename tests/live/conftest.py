@@ -1,20 +1,15 @@
 """Fixtures for live tests; what brokers logged is shown when a test fails."""
 
-import os
-import subprocess
-import sys
 from collections.abc import Generator, Iterator
 from contextlib import ExitStack
-from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 from kafka.net.inet import KafkaNetSocket
 from kafka.net.transport import KafkaTCPTransport
 
-from tests.live.cluster import ROOT, Cluster, assert_nothing_contained, running
-
-COMMAND_S = 120.0
+from tests.kits.live.cluster import Cluster, assert_nothing_contained, running
+from tests.kits.live.command import Result, command
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
@@ -89,29 +84,6 @@ def common_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster
     """
     with running(tmp_path_factory.mktemp("cluster")) as fresh:
         yield fresh
-
-
-@dataclass(frozen=True, slots=True)
-class Result:
-    """What a command left behind."""
-
-    code: int
-    out: str
-    err: str
-
-
-def command(bootstrap: str, *arguments: str, stdin: bytes = b"", **variables: str) -> Result:
-    """Run `quorate` with these environment variables."""
-    done = subprocess.run(
-        [sys.executable, "-m", "cli.main", *arguments, "-b", bootstrap],
-        env={**os.environ, **variables},
-        input=stdin,
-        capture_output=True,
-        cwd=ROOT,
-        timeout=COMMAND_S,
-        check=False,
-    )
-    return Result(done.returncode, done.stdout.decode(), done.stderr.decode())
 
 
 class Command:

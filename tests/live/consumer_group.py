@@ -11,8 +11,8 @@ import confluent_kafka
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from tests.live.cluster import Cluster
-from tests.live.waiting import wait_for
+from tests.kits.live.cluster import Cluster
+from tests.kits.live.waiting import wait_for
 
 PARTITIONS = 6
 POLL_S = 0.02

@@ -20,11 +20,11 @@ from cli.shared_options import Address
 from partitions.protocol import wire
 from partitions.protocol.errors import KafkaError
 from partitions.protocol.wire import ApiKey
-from tests.live.clients import Record
-from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import Broker, Cluster, exists, running
-from tests.live.raw import connected, wait_for_leaders
-from tests.partitions.broker.server.hostile import Hostile
+from tests.kits.broker.hostile import Hostile
+from tests.kits.live.clients import Record
+from tests.kits.live.clients.confluent_client import ConfluentClient
+from tests.kits.live.cluster import Broker, Cluster, exists, running
+from tests.kits.live.raw import connected, wait_for_leaders
 
 MIB = 1024 * 1024
 METADATA_VERSION = 12

@@ -23,11 +23,11 @@ import pytest
 from cli.shared_options import Address
 from partitions.protocol import wire
 from partitions.protocol.wire import ApiKey
-from tests.live.cluster import ROOT, Cluster
+from tests.kits.live.cluster import ROOT, Cluster
+from tests.kits.live.raw import connected
+from tests.kits.live.waiting import wait_for
 from tests.live.consumer_group import PARTITIONS, SESSION_MS, Group
 from tests.live.group_member import Options, command, missing
-from tests.live.raw import connected
-from tests.live.waiting import wait_for
 
 pytestmark = pytest.mark.live
 

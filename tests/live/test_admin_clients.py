@@ -5,9 +5,9 @@ import pytest
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from tests.live.cluster import Cluster, controller_named_by
-from tests.live.raw import leaders
-from tests.live.waiting import wait_for
+from tests.kits.live.cluster import Cluster, controller_named_by
+from tests.kits.live.raw import leaders
+from tests.kits.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

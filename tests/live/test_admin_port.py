@@ -5,50 +5,24 @@ import socket
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from http.client import HTTPConnection
-from typing import NamedTuple
 
 import pytest
 
-from cli.shared_options import Address
 from partitions.broker.ops.exported_metrics import METRICS
 from partitions.broker.ops.group_metrics import SHARE_GROUPS
 from partitions.broker.ops.tiering import TIERS
-from raftlog.metrics.exposition import OPENMETRICS, TEXT
-from tests.live.cluster import Cluster
+from raftlog.metrics.exposition import OPENMETRICS
+from tests.kits.live.cluster import Cluster
+from tests.kits.live.raw import wait_for_leaders
+from tests.kits.live.waiting import wait_for
+from tests.kits.strict_metrics import Family, parse
+from tests.live.admin_port import ASK_S, Reply, get, scrape
 from tests.live.conftest import Command
-from tests.live.raw import wait_for_leaders
-from tests.live.waiting import wait_for
-from tests.partitions.broker.ops.strict import Family, parse
 
 pytestmark = pytest.mark.live
 
 PATIENCE_S = 60.0
-ASK_S = 20.0
 RECORDS = 3000
-
-
-class Reply(NamedTuple):
-    status: int
-    content_type: str
-    text: str
-
-
-def get(address: Address, path: str, accept: str = "*/*", method: str = "GET") -> Reply:
-    connection = HTTPConnection(address.host, address.port, timeout=ASK_S)
-    try:
-        connection.request(method, path, headers={"Accept": accept})
-        response = connection.getresponse()
-        kind = response.getheader("Content-Type") or ""
-        return Reply(response.status, kind, response.read().decode())
-    finally:
-        connection.close()
-
-
-def scrape(address: Address) -> dict[str, Family]:
-    reply = get(address, "/metrics")
-    assert (reply.status, reply.content_type) == (200, TEXT)
-    return parse(reply.text)
 
 
 def scrape_all(cluster: Cluster) -> list[dict[str, Family]]:

@@ -9,9 +9,9 @@ from urllib.request import Request, urlopen
 import pytest
 
 from raftlog import free_ports, launcher
-from tests.live.conftest import command
-from tests.live.waiting import wait_for
-from tests.partitions.clients.tools.registry_client.kit import ORDER, PLACE
+from tests.kits.clients.registry_client import ORDER, PLACE
+from tests.kits.live.command import command
+from tests.kits.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 

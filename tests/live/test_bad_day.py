@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.live.test_testbroker import PATIENCE_S, left, project, run
-from tests.live.waiting import wait_for
-from tests.pages.blocks import DOCS, files
+from tests.kits.live.waiting import wait_for
+from tests.kits.pages.blocks import DOCS, files
+from tests.live.user_project import PATIENCE_S, left, project, run
 
 pytestmark = pytest.mark.live
 __all__ = ["project"]

@@ -7,11 +7,11 @@ import pytest
 
 from partitions.protocol import wire
 from partitions.protocol.wire import ApiKey
-from tests.live.clients import Record
-from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import Broker, Cluster, ask
-from tests.live.raw import Connection, connected, request, wait_for_leaders
-from tests.live.waiting import wait_for
+from tests.kits.live.clients import Record
+from tests.kits.live.clients.confluent_client import ConfluentClient
+from tests.kits.live.cluster import Broker, Cluster, ask
+from tests.kits.live.raw import Connection, connected, request, wait_for_leaders
+from tests.kits.live.waiting import wait_for
 
 pytestmark = pytest.mark.live
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.live.cluster import Cluster, running
+from tests.kits.live.cluster import Cluster, running
+from tests.kits.live.load import check_exactly_once, loading, read_all
 from tests.live.conftest import Command
-from tests.live.load import check_exactly_once, loading, read_all
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

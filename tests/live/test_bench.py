@@ -8,8 +8,8 @@ import sys
 import pytest
 
 from cli.exits import ExitCode
-from tests.live.cluster import ROOT, running
-from tests.live.conftest import COMMAND_S, command
+from tests.kits.live.cluster import ROOT, running
+from tests.kits.live.command import COMMAND_S, command
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

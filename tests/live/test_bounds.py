@@ -9,10 +9,10 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from metadata.cluster.settings.definition import Scope
 from metadata.cluster.settings.table import CONFIGS
-from tests.live.sasl_broker import sasl_broker
-from tests.live.waiting import wait_for
-from tests.partitions.sim.bounds.cases import NUMBERS, consistent, extremes
-from tests.partitions.sim.bounds.test_bounds import RULED_OUT
+from tests.kits.live.sasl_broker import sasl_broker
+from tests.kits.live.waiting import wait_for
+from tests.kits.sim.bounds import NUMBERS, consistent, extremes
+from tests.kits.sim.ruled_out import RULED_OUT
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from cli.exits import ExitCode
-from tests.cli.debug_bundle.kit import unpacked
-from tests.live.cluster import Cluster
+from tests.kits.cli.debug_bundle import unpacked
+from tests.kits.live.cluster import Cluster
 from tests.live.conftest import Command
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]

@@ -8,13 +8,13 @@ from itertools import count
 import pytest
 
 from partitions.protocol.errors import ErrorCode, KafkaError
-from tests.live.clients import Client, Record
-from tests.live.clients.aiokafka_client import AiokafkaClient
-from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.clients.kafka_python_client import KafkaPythonClient
-from tests.live.cluster import RECENT_MS, Cluster
-from tests.live.raw import wait_for_leaders
-from tests.live.waiting import wait_for
+from tests.kits.live.clients import Client, Record
+from tests.kits.live.clients.aiokafka_client import AiokafkaClient
+from tests.kits.live.clients.confluent_client import ConfluentClient
+from tests.kits.live.clients.kafka_python_client import KafkaPythonClient
+from tests.kits.live.cluster import RECENT_MS, Cluster
+from tests.kits.live.raw import wait_for_leaders
+from tests.kits.live.waiting import wait_for
 
 pytestmark = pytest.mark.live
 

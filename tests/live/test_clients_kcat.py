@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import Cluster
-from tests.live.raw import wait_for_leaders
+from tests.kits.live.clients.confluent_client import ConfluentClient
+from tests.kits.live.cluster import Cluster
+from tests.kits.live.raw import wait_for_leaders
 
 pytestmark = [
     pytest.mark.live,

@@ -5,9 +5,9 @@ import json
 import pytest
 
 from cli.exits import ExitCode
-from tests.live.cluster import Cluster
+from tests.kits.live.cluster import Cluster
+from tests.kits.soak import first
 from tests.live.conftest import Command
-from tests.soak import first
 
 pytestmark = pytest.mark.live
 

@@ -14,12 +14,12 @@ from partitions.clients.tools.admin.configs import BROKER, ConfigOwner, SettingC
 from partitions.clients.tools.admin.connecting import run
 from partitions.protocol import wire
 from partitions.protocol.wire import ApiKey
-from tests.live.clients import Record
-from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import Broker, Cluster, ask
-from tests.live.raw import METADATA_VERSION, Connection, request, wait_for_leaders
-from tests.live.test_memory_attacks import MIB, broker, client, resident_bytes, use
-from tests.live.waiting import wait_for
+from tests.kits.live.clients import Record
+from tests.kits.live.clients.confluent_client import ConfluentClient
+from tests.kits.live.cluster import Broker, Cluster, ask
+from tests.kits.live.raw import METADATA_VERSION, Connection, request, wait_for_leaders
+from tests.kits.live.waiting import wait_for
+from tests.live.memory import MIB, broker, client, resident_bytes, use
 
 __all__ = ["broker", "client"]
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 from confluent_kafka import ConsumerGroupState, ConsumerGroupType
 
-from tests.live.cluster import Cluster, running
+from tests.kits.live.cluster import Cluster, running
 from tests.live.consumer_group import NOTHING, PATIENCE_S, SESSION_MS, commit, grouped
 
 pytestmark = pytest.mark.live

@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.live.clients import Record
-from tests.live.clients.confluent_client import ConfluentClient, read_to_end
-from tests.live.cluster import running
+from tests.kits.live.clients import Record
+from tests.kits.live.clients.confluent_client import ConfluentClient, read_to_end
+from tests.kits.live.cluster import running
+from tests.kits.live.raw import wait_for_leaders
 from tests.live.conftest import Command
-from tests.live.raw import wait_for_leaders
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 

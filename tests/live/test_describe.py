@@ -19,12 +19,12 @@ from confluent_kafka.admin import AclOperation, AdminClient, NewPartitions, NewT
 from cli.exits import ExitCode
 from partitions.protocol import wire
 from partitions.protocol.wire import ApiKey
-from tests.live.clients import Record
-from tests.live.clients.confluent_client import ConfluentClient, read_to_end
-from tests.live.cluster import Cluster
+from tests.kits.live.clients import Record
+from tests.kits.live.clients.confluent_client import ConfluentClient, read_to_end
+from tests.kits.live.cluster import Cluster
+from tests.kits.live.raw import PATIENCE_S, connected, leaders, wait_for_leaders
+from tests.kits.live.waiting import wait_for
 from tests.live.conftest import Command
-from tests.live.raw import PATIENCE_S, connected, leaders, wait_for_leaders
-from tests.live.waiting import wait_for
 
 pytestmark = pytest.mark.live
 

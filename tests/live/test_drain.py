@@ -5,12 +5,12 @@ import json
 import pytest
 
 from cli.exits import ExitCode
-from tests.live.clients import Record
-from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import Cluster
+from tests.kits.live.clients import Record
+from tests.kits.live.clients.confluent_client import ConfluentClient
+from tests.kits.live.cluster import Cluster
+from tests.kits.live.raw import leaders, wait_for_leaders
+from tests.kits.live.waiting import wait_for
 from tests.live.conftest import Command
-from tests.live.raw import leaders, wait_for_leaders
-from tests.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

@@ -13,10 +13,10 @@ import pytest
 
 import metadata.blocking
 from raftlog import free_ports
-from tests.live.sasl_broker import sasl_broker
-from tests.live.test_tls import AUTHORITY, send, write
-from tests.live.waiting import wait_for
-from tests.metadata.store.etcd.test_snapshots_against_etcd import run
+from tests.kits.live.sasl_broker import sasl_broker
+from tests.kits.live.waiting import wait_for
+from tests.kits.store.etcd_commands import run
+from tests.live.tls import AUTHORITY, send, write
 
 pytestmark = pytest.mark.live
 

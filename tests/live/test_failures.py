@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.live.cluster import Cluster, exists, running
+from tests.kits.live.cluster import Cluster, exists, running
+from tests.kits.live.waiting import wait_for
 from tests.live.conftest import Command
-from tests.live.waiting import wait_for
 
 pytestmark = pytest.mark.live
 

@@ -15,11 +15,11 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import DirectoryLock
-from tests.live.clients.confluent_client import silent
-from tests.live.cluster import exists, running
-from tests.live.load import read_all
-from tests.live.raw import wait_for_leaders
-from tests.live.waiting import wait_for
+from tests.kits.live.clients.confluent_client import silent
+from tests.kits.live.cluster import exists, running
+from tests.kits.live.load import read_all
+from tests.kits.live.raw import wait_for_leaders
+from tests.kits.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 

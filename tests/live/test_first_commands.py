@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from cli.exits import ExitCode
-from tests.live.test_group_commands import Here, here, lines
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
+from tests.live.group_commands import Here, here, lines
 
 __all__ = ["here"]
 pytestmark = pytest.mark.live

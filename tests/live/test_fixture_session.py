@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from raftlog import free_ports, system
-from tests.live.test_testbroker import PATIENCE_S, left, of_project, project, run
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
+from tests.live.user_project import PATIENCE_S, left, of_project, project, run
 
 pytestmark = pytest.mark.live
 __all__ = ["project"]

@@ -20,14 +20,14 @@ from metadata.cluster.feature_levels import LEVEL_MAX
 from metadata.syncobj import SyncObj, SyncObjConf
 from metadata.syncobj.batteries import ReplDict
 from raftlog import free_ports
-from tests.live.clients import Record
-from tests.live.clients.confluent_client import ConfluentClient, read_to_end
-from tests.live.cluster import running
-from tests.live.waiting import wait_for
+from tests.kits.live.clients import Record
+from tests.kits.live.clients.confluent_client import ConfluentClient, read_to_end
+from tests.kits.live.cluster import running
+from tests.kits.live.waiting import wait_for
+from tests.kits.soak import first
 from tests.releases import RELEASES, clients, reading, unpack
 from tests.releases.broker import PATIENCE_S, Broker
 from tests.releases.write_directories import BACKFILLS, batch, format_directory
-from tests.soak import first
 
 pytestmark = pytest.mark.live
 

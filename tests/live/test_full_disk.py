@@ -14,13 +14,13 @@ import pytest
 from cli.shared_options import Address
 from partitions.protocol import wire
 from partitions.protocol.wire import ApiKey
-from tests.live.clients import Record
-from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import Broker, Cluster, running
-from tests.live.load import check_exactly_once, loading, read_all
-from tests.live.raw import Connection, connected, leaders, wait_for_leaders
-from tests.live.test_admin_port import get
-from tests.live.waiting import wait_for
+from tests.kits.live.clients import Record
+from tests.kits.live.clients.confluent_client import ConfluentClient
+from tests.kits.live.cluster import Broker, Cluster, running
+from tests.kits.live.load import check_exactly_once, loading, read_all
+from tests.kits.live.raw import Connection, connected, leaders, wait_for_leaders
+from tests.kits.live.waiting import wait_for
+from tests.live.admin_port import get
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

@@ -8,8 +8,8 @@ import aiokafka
 import kafka
 import pytest
 
-from tests.live.cluster import Cluster
-from tests.live.conftest import COMMAND_S
+from tests.kits.live.cluster import Cluster
+from tests.kits.live.command import COMMAND_S
 from tests.live.consumer_group import NOTHING, PATIENCE_S, Group, commit, grouped
 
 pytestmark = pytest.mark.live

@@ -21,10 +21,10 @@ from joserfc import jwt
 from joserfc.jwk import RSAKey
 
 from metadata.cluster.settings.security import AUTHORIZERS
-from tests.live.conftest import command
-from tests.live.directory_server import NEEDED, SLAPD, directory_server
-from tests.live.sasl_broker import sasl_broker
-from tests.live.waiting import wait_for
+from tests.kits.live.command import command
+from tests.kits.live.directory_server import NEEDED, SLAPD, directory_server
+from tests.kits.live.sasl_broker import sasl_broker
+from tests.kits.live.waiting import wait_for
 
 pytestmark = pytest.mark.live
 

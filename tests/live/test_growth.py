@@ -13,10 +13,10 @@ import pytest
 
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import read_properties
-from tests.live.cluster import ROOT, Cluster, running
+from tests.kits.live.cluster import ROOT, Cluster, running
+from tests.kits.live.load import check_exactly_once, loading, read_all
+from tests.kits.live.waiting import wait_for
 from tests.live.conftest import Command
-from tests.live.load import check_exactly_once, loading, read_all
-from tests.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

@@ -5,10 +5,10 @@ import shutil
 
 import pytest
 
-from tests.live.cluster import running
+from tests.kits.live.cluster import running
+from tests.kits.live.load import check_exactly_once, loading, read_all
+from tests.kits.live.waiting import wait_for
 from tests.live.conftest import Command
-from tests.live.load import check_exactly_once, loading, read_all
-from tests.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from jepsen.links.kinds import KINDS
-from tests.live.cluster import ROOT
+from tests.kits.live.cluster import ROOT
 
 pytestmark = pytest.mark.live
 

@@ -12,9 +12,9 @@ import pytest
 from raftlog import free_ports
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import Properties, Voter, read_properties, write_properties
-from tests.live.cluster import ROOT, Cluster
+from tests.kits.live.cluster import ROOT, Cluster
+from tests.kits.live.waiting import wait_for
 from tests.live.conftest import Command
-from tests.live.waiting import wait_for
 
 pytestmark = pytest.mark.live
 

@@ -11,10 +11,10 @@ from kafka import KafkaAdminClient
 from metadata.cluster.settings.authentication import KERBEROS_MODULE, KerberosLogin
 from partitions.broker.security.sasl.exchange import SaslFailed
 from raftlog.errors import Misconfigured
-from tests.live.conftest import command
-from tests.live.key_distribution_center import BROKER, MISSING, key_distribution_center
-from tests.live.sasl_broker import sasl_broker
-from tests.live.test_authentication import only_first_handshake
+from tests.kits.live.command import command
+from tests.kits.live.key_distribution_center import BROKER, MISSING, key_distribution_center
+from tests.kits.live.sasl_broker import sasl_broker
+from tests.live.logins import only_first_handshake
 
 NEEDED = [*MISSING, *([] if find_spec("gssapi") else ["libkrb5-dev, and pip install gssapi"])]
 pytestmark = [

@@ -29,10 +29,10 @@ from partitions.clients.tools.admin.queues.progress import offsets
 from partitions.clients.tools.security.users import set_password
 from partitions.protocol.records import Record, build_batch, iter_records, split_batches
 from raftlog import free_ports
-from tests.live.cluster import ROOT, STOP_S
-from tests.live.conftest import command
-from tests.live.sasl_broker import sasl_broker
-from tests.live.waiting import wait_for
+from tests.kits.live.cluster import ROOT, STOP_S
+from tests.kits.live.command import command
+from tests.kits.live.sasl_broker import sasl_broker
+from tests.kits.live.waiting import wait_for
 
 pytestmark = pytest.mark.live
 

@@ -9,10 +9,10 @@ from confluent_kafka import KafkaException
 from partitions.broker.security.ldap_server import ENTRIES_MAX, LdapServer
 from partitions.broker.security.sasl.exchange import NotReady, SaslFailed
 from partitions.broker.security.sasl.ldap_entries import LdapSearch, by_dn, by_search
-from tests.live.directory_server import NEEDED, SLAPD, DirectoryServer, directory_server
-from tests.live.sasl_broker import sasl_broker
-from tests.live.test_authentication import PATIENCE_S, confluent, with_aiokafka, with_kafka_python
-from tests.live.waiting import wait_for
+from tests.kits.live.directory_server import NEEDED, SLAPD, DirectoryServer, directory_server
+from tests.kits.live.sasl_broker import sasl_broker
+from tests.kits.live.waiting import wait_for
+from tests.live.logins import PATIENCE_S, confluent, with_aiokafka, with_kafka_python
 
 pytestmark = [pytest.mark.live, pytest.mark.skipif(SLAPD is None, reason=NEEDED)]
 

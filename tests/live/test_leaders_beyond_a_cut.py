@@ -16,8 +16,8 @@ from jepsen.links.proxies import open_proxies
 from jepsen.systems.quorate import Quorate
 from partitions.protocol import wire
 from partitions.protocol.wire import ApiKey
-from tests.live.raw import Connection
-from tests.live.waiting import wait_for
+from tests.kits.live.raw import Connection
+from tests.kits.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

@@ -5,8 +5,8 @@ from typing import Any, cast
 
 import pytest
 
-from tests.live.load import PATIENCE_S, loading
-from tests.live.waiting import wait_for
+from tests.kits.live.load import PATIENCE_S, loading
+from tests.kits.live.waiting import wait_for
 
 IN_FLIGHT = 10
 

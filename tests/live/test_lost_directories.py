@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from cli.exits import ExitCode
-from tests.live.cluster import READY_S, Cluster, running
+from tests.kits.live.cluster import READY_S, Cluster, running
+from tests.kits.live.waiting import wait_for
 from tests.live.conftest import Command
-from tests.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 

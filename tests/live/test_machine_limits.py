@@ -11,8 +11,8 @@ from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from cli.exits import ExitCode
+from tests.kits.live.waiting import wait_for
 from tests.live.limited_broker import LimitedBroker
-from tests.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

@@ -9,17 +9,17 @@ import pytest
 
 from partitions.protocol import wire
 from partitions.protocol.wire import ApiKey
-from tests.live.clients import Record
-from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import Broker, Cluster
-from tests.live.raw import Connection, request, wait_for_leaders
-from tests.live.waiting import wait_for
+from tests.kits.live.clients.confluent_client import ConfluentClient
+from tests.kits.live.cluster import Broker
+from tests.kits.live.raw import Connection, request
+from tests.kits.live.waiting import wait_for
+from tests.live.memory import MIB, broker, client, resident_bytes, use
+
+__all__ = ["broker", "client"]
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 
-MIB = 1024 * 1024
 PATIENCE_S = 60.0
-TOPIC, PARTITIONS = "served", 3
 LARGE_SHARE = 128 * MIB
 """Half of the default queued.max.request.bytes: all that frames above 2 MiB may hold."""
 ORDINARY_SHARE = 160 * MIB
@@ -29,21 +29,6 @@ DRIBBLE = 1000
 MARGIN = 32 * MIB
 """The normal client's traffic, socket objects, and what the allocator keeps for itself."""
 METADATA = wire.metadata
-
-
-@pytest.fixture
-def client(shared_cluster: Cluster) -> ConfluentClient:
-    """One that has a topic, with a leader on each broker."""
-    client = ConfluentClient(shared_cluster.bootstrap)
-    if TOPIC not in client.topics():
-        client.create_topic(TOPIC, PARTITIONS)
-    wait_for_leaders(shared_cluster, TOPIC)
-    return client
-
-
-@pytest.fixture
-def broker(shared_cluster: Cluster) -> Broker:
-    return shared_cluster.brokers[1]
 
 
 class Attacker:
@@ -69,22 +54,6 @@ def attack(broker: Broker, count: int, size: int, sent: int) -> Iterator[list[At
     finally:
         for attacker in attackers:
             attacker.socket.close()
-
-
-def resident_bytes(broker: Broker, field: str = "VmRSS") -> int:
-    """Memory that the process holds, or (VmHWM) the most that it held."""
-    with open(f"/proc/{broker.pid}/status", encoding="ascii") as status:
-        (line,) = [line for line in status if line.startswith(field)]
-    return int(line.split()[1]) * 1024
-
-
-def use(client: ConfluentClient, size: int) -> None:
-    """Write a record to every partition and read it back."""
-    for partition in range(PARTITIONS):
-        value = bytes(size)
-        (offset,) = client.produce(TOPIC, [Record(value)], partition=partition)
-        (read,) = client.consume(TOPIC, 1, partition=partition, start=offset)
-        assert read.value == value
 
 
 def stalled(broker: Broker) -> int:

@@ -7,8 +7,9 @@ import sys
 import pytest
 
 from cli.exits import ExitCode
-from tests.live.conftest import COMMAND_S, ROOT, command
-from tests.live.waiting import wait_for
+from tests.kits.live.cluster import ROOT
+from tests.kits.live.command import COMMAND_S, command
+from tests.kits.live.waiting import wait_for
 from tests.releases import released_code
 from tests.releases.broker import Broker
 from tests.releases.write_directories import format_directory

@@ -6,8 +6,8 @@ from functools import partial
 
 import pytest
 
-from tests.live.cluster import Cluster
-from tests.live.waiting import wait_for
+from tests.kits.live.cluster import Cluster
+from tests.kits.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

@@ -7,11 +7,11 @@ import pytest
 
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import read_properties
-from tests.live.clients import Record
-from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import Cluster, controller_named_by, running
-from tests.live.raw import wait_for_leaders
-from tests.live.waiting import wait_for
+from tests.kits.live.clients import Record
+from tests.kits.live.clients.confluent_client import ConfluentClient
+from tests.kits.live.cluster import Cluster, controller_named_by, running
+from tests.kits.live.raw import wait_for_leaders
+from tests.kits.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

@@ -12,8 +12,9 @@ import kafka
 import pytest
 from kafka.net.inet import create_connection
 
-from tests.live.cluster import Cluster
-from tests.live.conftest import COMMAND_S, Command
+from tests.kits.live.cluster import Cluster
+from tests.kits.live.command import COMMAND_S
+from tests.live.conftest import Command
 
 pytestmark = pytest.mark.live
 

@@ -15,7 +15,7 @@ from jepsen.adapter import FAIL, INVOKE, OK, Failed, Op
 from jepsen.runs import workloads_of
 from jepsen.systems.postgres import Postgres
 from jepsen.workloads import WORKLOADS
-from tests.live.cluster import ROOT
+from tests.kits.live.cluster import ROOT
 
 IS_INSTALLED = which("initdb") or any(Path("/usr/lib/postgresql").glob("*/bin/initdb"))
 pytestmark = [

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, Producer
 
-from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import Cluster
+from tests.kits.live.clients.confluent_client import ConfluentClient
+from tests.kits.live.cluster import Cluster
+from tests.kits.live.raw import wait_for_leaders
 from tests.live.conftest import Command
-from tests.live.raw import wait_for_leaders
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

@@ -6,8 +6,9 @@ import aiokafka
 import confluent_kafka
 import pytest
 
-from tests.live.cluster import Cluster
-from tests.live.conftest import COMMAND_S, Command
+from tests.kits.live.cluster import Cluster
+from tests.kits.live.command import COMMAND_S
+from tests.live.conftest import Command
 
 pytestmark = pytest.mark.live
 

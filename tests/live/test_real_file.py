@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 from confluent_kafka import Message, Producer
 
-from tests.live.clients.confluent_client import ConfluentClient, read_to_end, silent
-from tests.live.cluster import Cluster
-from tests.live.load import IMPATIENT
-from tests.live.raw import wait_for_leaders
+from tests.kits.live.clients.confluent_client import ConfluentClient, read_to_end, silent
+from tests.kits.live.cluster import Cluster
+from tests.kits.live.load import IMPATIENT
+from tests.kits.live.raw import wait_for_leaders
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

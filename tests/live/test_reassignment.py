@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.live.clients import Record
-from tests.live.clients.confluent_client import ConfluentClient, read_to_end
-from tests.live.cluster import Cluster, running
+from tests.kits.live.clients import Record
+from tests.kits.live.clients.confluent_client import ConfluentClient, read_to_end
+from tests.kits.live.cluster import Cluster, running
+from tests.kits.live.load import check_exactly_once, loading, read_all
+from tests.kits.live.waiting import wait_for
 from tests.live.conftest import Command
-from tests.live.load import check_exactly_once, loading, read_all
-from tests.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 

@@ -4,8 +4,8 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.live.clients import Stored
-from tests.live.load import Delivered, Load, check_acknowledged, check_exactly_once
+from tests.kits.live.clients import Stored
+from tests.kits.live.load import Delivered, Load, check_acknowledged, check_exactly_once
 
 Content = list[list[Stored]]
 

@@ -10,9 +10,10 @@ from typing import Any
 import pytest
 
 from cli.exits import ExitCode
-from tests.live.cluster import ROOT, Cluster, ask
-from tests.live.conftest import COMMAND_S, Command
-from tests.live.waiting import wait_for
+from tests.kits.live.cluster import ROOT, Cluster, ask
+from tests.kits.live.command import COMMAND_S
+from tests.kits.live.waiting import wait_for
+from tests.live.conftest import Command
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 

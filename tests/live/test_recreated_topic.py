@@ -8,10 +8,10 @@ import pytest
 from confluent_kafka import Producer
 
 from partitions.protocol.errors import ErrorCode, KafkaError
-from tests.live.clients.confluent_client import ConfluentClient, read_to_end, silent
-from tests.live.cluster import Cluster
-from tests.live.raw import wait_for_leaders
-from tests.live.waiting import wait_for
+from tests.kits.live.clients.confluent_client import ConfluentClient, read_to_end, silent
+from tests.kits.live.cluster import Cluster
+from tests.kits.live.raw import wait_for_leaders
+from tests.kits.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

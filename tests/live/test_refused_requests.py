@@ -10,10 +10,10 @@ from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.records import Record, build_batch
 from partitions.protocol.wire import ApiKey
-from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import RECENT_MS, Broker, Cluster
-from tests.live.raw import Connection, connected, wait_for_leaders
-from tests.live.waiting import wait_for
+from tests.kits.live.clients.confluent_client import ConfluentClient
+from tests.kits.live.cluster import RECENT_MS, Broker, Cluster
+from tests.kits.live.raw import Connection, connected, wait_for_leaders
+from tests.kits.live.waiting import wait_for
 
 pytestmark = pytest.mark.live
 

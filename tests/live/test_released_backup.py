@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka import Producer
 
 from raftlog import launcher
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 from tests.releases import released_code
 from tests.releases.broker import PATIENCE_S, Broker
 from tests.releases.write_directories import format_directory

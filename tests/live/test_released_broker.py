@@ -6,8 +6,8 @@ import time
 import pytest
 
 from cli.exits import ExitCode
-from tests.live.conftest import command
-from tests.live.waiting import wait_for
+from tests.kits.live.command import command
+from tests.kits.live.waiting import wait_for
 from tests.releases import released_code
 from tests.releases.broker import PATIENCE_S, ROOT, Broker
 from tests.releases.write_directories import format_directory

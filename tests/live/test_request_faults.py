@@ -13,7 +13,7 @@ import kafka as kafka_python
 import pytest
 
 from partitions.testbroker import bad_day
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 

@@ -12,11 +12,11 @@ from cli.records.ranges import RecordSelection
 from cli.records.rendering import formatter
 from cli.shared_options import Address, Target
 from partitions.clients.tools.errors import Failed
-from tests.live.clients import Record
-from tests.live.clients.confluent_client import ConfluentClient, read_to_end
-from tests.live.cluster import Cluster, running
-from tests.live.raw import wait_for_leaders
-from tests.live.waiting import wait_for
+from tests.kits.live.clients import Record
+from tests.kits.live.clients.confluent_client import ConfluentClient, read_to_end
+from tests.kits.live.cluster import Cluster, running
+from tests.kits.live.raw import wait_for_leaders
+from tests.kits.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import Cluster
+from tests.kits.live.clients.confluent_client import ConfluentClient
+from tests.kits.live.cluster import Cluster
+from tests.kits.live.load import PATIENCE_S, check_exactly_once, loading, read_all
+from tests.kits.live.raw import leaders, wait_for_leaders
+from tests.kits.live.waiting import wait_for
 from tests.live.conftest import Command
-from tests.live.load import PATIENCE_S, check_exactly_once, loading, read_all
-from tests.live.raw import leaders, wait_for_leaders
-from tests.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 

@@ -12,10 +12,10 @@ from aiokafka import AIOKafkaProducer
 from confluent_kafka import Consumer, KafkaError, Message, Producer
 
 from partitions.clients.tools.client_settings.client_files import read_client_file
-from tests.live.cluster import Cluster, running
-from tests.live.conftest import Result, command
-from tests.live.waiting import wait_for
-from tests.soak import first
+from tests.kits.live.cluster import Cluster, running
+from tests.kits.live.command import Result, command
+from tests.kits.live.waiting import wait_for
+from tests.kits.soak import first
 
 pytestmark = pytest.mark.live
 

@@ -18,8 +18,8 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
-from tests.live.cluster import ROOT, Cluster
-from tests.live.waiting import wait_for
+from tests.kits.live.cluster import ROOT, Cluster
+from tests.kits.live.waiting import wait_for
 
 pytestmark = pytest.mark.live
 

@@ -10,9 +10,9 @@ from partitions.clients.kafka.sockets import Sockets, run
 from partitions.protocol.records.header import HEADER_BYTES
 from raftlog.host import stream
 from raftlog.host.peer_listener import FRAME_HEADERS_BYTES_MAX
-from tests.live.cluster import Cluster
-from tests.live.waiting import wait_for
-from tests.partitions.sim.sizes.test_batches import MIB, sized
+from tests.kits.live.cluster import Cluster
+from tests.kits.live.waiting import wait_for
+from tests.kits.sim.sized_batches import MIB, sized
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 

@@ -7,8 +7,8 @@ from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.etcd import EtcdKeys
 from metadata.store.errors import InvalidRequest, Unavailable
 from raftlog import free_ports
-from tests.live.cluster import Cluster
-from tests.live.waiting import wait_for
+from tests.kits.live.cluster import Cluster
+from tests.kits.live.waiting import wait_for
 
 pytestmark = pytest.mark.live
 

@@ -4,10 +4,10 @@ come to an end. `make bench PARTS=storm` says how soon, with thousands of them."
 import pytest
 
 from bench.storm import busy_loops
-from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import Cluster
-from tests.live.load import loading
-from tests.live.raw import wait_for_leaders
+from tests.kits.live.clients.confluent_client import ConfluentClient
+from tests.kits.live.cluster import Cluster
+from tests.kits.live.load import loading
+from tests.kits.live.raw import wait_for_leaders
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 from cli.exits import ExitCode
-from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import Broker, Cluster, ask
-from tests.live.load import check_exactly_once, loading, read_all
-from tests.live.raw import wait_for_leaders
-from tests.live.test_broker_start import start
+from tests.kits.live.clients.confluent_client import ConfluentClient
+from tests.kits.live.cluster import Broker, Cluster, ask
+from tests.kits.live.load import check_exactly_once, loading, read_all
+from tests.kits.live.raw import wait_for_leaders
+from tests.live.second_broker import start
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 

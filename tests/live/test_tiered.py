@@ -12,10 +12,11 @@ import pytest
 from cli.dev.plan import toml
 from metadata.cluster.feature_levels import TIERED_STORAGE
 from metadata.cluster.settings.loading import environment_name
-from tests import s3_server
-from tests.live.cluster import running
-from tests.live.conftest import Command, command
-from tests.live.waiting import wait_for
+from tests.kits import s3_server
+from tests.kits.live.cluster import running
+from tests.kits.live.command import command
+from tests.kits.live.waiting import wait_for
+from tests.live.conftest import Command
 from tests.releases.broker import SETTINGS, Broker
 from tests.releases.write_directories import format_directory
 

@@ -17,27 +17,18 @@ import trustme
 from confluent_kafka import Producer
 
 from raftlog.host.tls_session import TlsSession
-from tests.live.clients import Record
-from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import running
-from tests.live.raw import wait_for_leaders
-from tests.live.sasl_broker import SaslBroker, sasl_broker
-from tests.live.waiting import wait_for
-from tests.node_certificates import issue
+from tests.kits.live.clients import Record
+from tests.kits.live.clients.confluent_client import ConfluentClient
+from tests.kits.live.cluster import running
+from tests.kits.live.raw import wait_for_leaders
+from tests.kits.live.sasl_broker import SaslBroker, sasl_broker
+from tests.kits.live.waiting import wait_for
+from tests.kits.node_certificates import issue
+from tests.live.tls import AUTHORITY, PATIENCE_S, send, write
 
 pytestmark = pytest.mark.live
 
-AUTHORITY = trustme.CA()
-PATIENCE_S = 30.0
 TOPIC = "secure"
-
-
-def write(path: Path, leaf: trustme.LeafCert) -> Path:
-    """Replace a certificate with its key at once, as cert-manager does."""
-    new = path.with_suffix(".new")
-    new.write_bytes(leaf.private_key_and_cert_chain_pem.bytes())
-    new.replace(path)
-    return path
 
 
 class Secured:
@@ -132,15 +123,6 @@ def logged(broker: SaslBroker, connect: Callable[[], object]) -> str:
 
     connect()
     return wait_for(look, PATIENCE_S, "a line in the log")
-
-
-def send(address: str, data: bytes) -> bytes:
-    """Everything that the broker answers to these bytes."""
-    host, _, port = address.rpartition(":")
-    with socket.create_connection((host, int(port)), PATIENCE_S) as sock:
-        sock.sendall(data)
-        with sock.makefile("rb") as stream:
-            return stream.read()
 
 
 def test_what_is_wrong_with_a_certificate_is_in_the_log(secured: Secured, tmp_path: Path) -> None:

@@ -12,10 +12,10 @@ from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from partitions.testbroker import Kafka
-from tests.isolation import python_path
-from tests.live.cluster import ROOT
-from tests.live.test_testbroker import project, run
-from tests.pages.blocks import files
+from tests.kits.isolation import python_path
+from tests.kits.live.cluster import ROOT
+from tests.kits.pages.blocks import files
+from tests.live.user_project import project, run
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 __all__ = ["project"]

@@ -9,11 +9,11 @@ from confluent_kafka import OFFSET_BEGINNING, OFFSET_INVALID, Producer, TopicPar
 from metadata.cluster.feature_levels import LEVEL_MAX, directory_version
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import read_properties
-from tests.isolation import python_path
-from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import Cluster, running
-from tests.live.load import IMPATIENT, PATIENCE_S, Load, check_exactly_once, loading, read_all
-from tests.live.waiting import wait_for
+from tests.kits.isolation import python_path
+from tests.kits.live.clients.confluent_client import ConfluentClient
+from tests.kits.live.cluster import Cluster, running
+from tests.kits.live.load import IMPATIENT, PATIENCE_S, Load, check_exactly_once, loading, read_all
+from tests.kits.live.waiting import wait_for
 from tests.releases import RELEASES, last_release
 
 pytestmark = pytest.mark.live

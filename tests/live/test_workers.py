@@ -15,12 +15,12 @@ from cli.dev.ports import try_to_listen
 from cli.shared_options import Address
 from jepsen.simulated.swarm.stop_hooks import QUERY
 from raftlog import free_ports
-from tests.live.clients import Record
-from tests.live.clients.confluent_client import ConfluentClient
-from tests.live.cluster import ROOT
-from tests.live.conftest import COMMAND_S, command
-from tests.live.test_admin_port import get, scrape
-from tests.live.waiting import wait_for
+from tests.kits.live.clients import Record
+from tests.kits.live.clients.confluent_client import ConfluentClient
+from tests.kits.live.cluster import ROOT
+from tests.kits.live.command import COMMAND_S, command
+from tests.kits.live.waiting import wait_for
+from tests.live.admin_port import get, scrape
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

@@ -4,8 +4,8 @@ from metadata.cluster import records as r
 from metadata.cluster.image import snapshot
 from metadata.store.state import machine
 from raftlog.types import ReplicaId
-from tests.growth import assert_flat, lines_run, longest_step
-from tests.metadata.cluster.samples import after, cluster, uuid
+from tests.kits.growth import assert_flat, lines_run, longest_step
+from tests.kits.metadata.samples import after, cluster, uuid
 
 
 def topic(number):

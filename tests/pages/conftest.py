@@ -1,6 +1,6 @@
 import pytest
 
-from tests.pages.machines import open_site
+from tests.kits.pages.machines import open_site
 
 
 @pytest.fixture

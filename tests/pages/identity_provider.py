@@ -1,7 +1,7 @@
 """A mock of an identity provider, which gives every client a token."""
 
-from tests.live.waiting import wait_for
-from tests.pages.reader import SOON_S
+from tests.kits.live.waiting import wait_for
+from tests.kits.pages.reader import SOON_S
 
 PROVIDER = """
 import base64, json, time

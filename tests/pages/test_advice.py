@@ -6,8 +6,8 @@ import subprocess
 import pytest
 
 from cli.monitoring.alerts import CRITICAL, GROUPS
-from tests.pages.blocks import DOCS
-from tests.pages.reader import block_of
+from tests.kits.pages.blocks import DOCS
+from tests.kits.pages.reader import block_of
 
 
 def test_the_alerts_that_wake_somebody_are_the_critical_ones():

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.pages.blocks import DOCS, Command, blocks
-from tests.pages.cluster import PACKAGES
+from tests.kits.pages.blocks import DOCS, Command, blocks
+from tests.kits.pages.cluster import PACKAGES
 
 RUN = sorted([*DOCS.glob("start/*.md"), *DOCS.glob("embed/*.md"), DOCS / "operate/upgrade.md"])
 

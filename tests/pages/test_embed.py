@@ -2,10 +2,10 @@ import secrets
 
 import pytest
 
-from tests.live.cluster import ROOT
-from tests.metadata.store import real_etcd as etcd
-from tests.pages.cluster import DESK
-from tests.pages.reader import block_of, reading
+from tests.kits.live.cluster import ROOT
+from tests.kits.pages.cluster import DESK
+from tests.kits.pages.reader import block_of, reading
+from tests.kits.store import real_etcd as etcd
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

@@ -2,10 +2,10 @@ import sys
 
 import pytest
 
-from tests.jepsen.remote.sshd import Keys
-from tests.pages.blocks import DOCS, files
-from tests.pages.cluster import DESK
-from tests.pages.reader import reading
+from tests.kits.pages.blocks import DOCS, files
+from tests.kits.pages.cluster import DESK
+from tests.kits.pages.reader import reading
+from tests.kits.programs.sshd import Keys
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

@@ -1,9 +1,9 @@
 import pytest
 
 from metadata.cluster.feature_levels import LEVEL_MAX
-from tests.pages.blocks import Block
-from tests.pages.cluster import DESK, OWN_SECRET, checkout, deploy, install
-from tests.pages.reader import block_of, follow, numbered, reading, wait_until_shown
+from tests.kits.pages.blocks import Block
+from tests.kits.pages.cluster import DESK, OWN_SECRET, checkout, deploy, install
+from tests.kits.pages.reader import block_of, follow, numbered, reading, wait_until_shown
 from tests.releases import RELEASES, last_release
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]

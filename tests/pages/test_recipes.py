@@ -7,11 +7,11 @@ from itertools import dropwhile
 
 import pytest
 
-from tests.live.waiting import wait_for
-from tests.pages.blocks import DOCS, Block, blocks
-from tests.pages.cluster import DESK, OWN_SECRET
-from tests.pages.lone_broker import ALONE, LOCAL, start
-from tests.pages.reader import SOON_S, block_of, follow, numbered
+from tests.kits.live.waiting import wait_for
+from tests.kits.pages.blocks import DOCS, Block, blocks
+from tests.kits.pages.cluster import DESK, OWN_SECRET
+from tests.kits.pages.lone_broker import ALONE, LOCAL, start
+from tests.kits.pages.reader import SOON_S, block_of, follow, numbered
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

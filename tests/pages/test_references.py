@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.pages.links import headings, links
+from tests.kits.pages.links import headings, links
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = "raftlog|metadata|partitions|cli|jepsen|bench|tests"

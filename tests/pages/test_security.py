@@ -7,13 +7,13 @@ import re
 
 import pytest
 
-from tests.live import directory_server, key_distribution_center
-from tests.live.waiting import wait_for
-from tests.metadata.store import real_etcd as etcd
-from tests.pages.cluster import OWN_SECRET, checkout, deploy
+from tests.kits.live import directory_server, key_distribution_center
+from tests.kits.live.waiting import wait_for
+from tests.kits.pages.cluster import OWN_SECRET, checkout, deploy
+from tests.kits.pages.lone_broker import ALONE, LOCAL, start
+from tests.kits.pages.reader import SOON_S, block_of, follow, numbered
+from tests.kits.store import real_etcd as etcd
 from tests.pages.identity_provider import start_provider
-from tests.pages.lone_broker import ALONE, LOCAL, start
-from tests.pages.reader import SOON_S, block_of, follow, numbered
 
 pytestmark = [pytest.mark.live, pytest.mark.soak, pytest.mark.timeout(900)]
 

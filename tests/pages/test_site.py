@@ -9,8 +9,8 @@ import pytest
 import quorate
 from sphinx.util.inventory import InventoryFile
 
-from tests.browser import chromium
-from tests.pages.blocks import DOCS
+from tests.kits.browser import chromium
+from tests.kits.pages.blocks import DOCS
 from tests.releases.interface import as_imported, public_names
 
 pytestmark = pytest.mark.guard

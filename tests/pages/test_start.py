@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 from raftlog import free_ports
-from tests.live.waiting import wait_for
-from tests.pages.cluster import DESK, checkout
-from tests.pages.machines import open_site
-from tests.pages.reader import SOON_S, block_of, follow, reading
+from tests.kits.live.waiting import wait_for
+from tests.kits.pages.cluster import DESK, checkout
+from tests.kits.pages.machines import open_site
+from tests.kits.pages.reader import SOON_S, block_of, follow, reading
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

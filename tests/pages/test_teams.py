@@ -7,11 +7,11 @@ import json
 
 import pytest
 
-from tests.live.waiting import wait_for
-from tests.pages.cluster import DESK
+from tests.kits.live.waiting import wait_for
+from tests.kits.pages.cluster import DESK
+from tests.kits.pages.lone_broker import ALONE, start
+from tests.kits.pages.reader import SOON_S, block_of, follow
 from tests.pages.identity_provider import start_provider
-from tests.pages.lone_broker import ALONE, start
-from tests.pages.reader import SOON_S, block_of, follow
 
 pytestmark = [pytest.mark.live, pytest.mark.soak, pytest.mark.timeout(900)]
 

@@ -1,7 +1,7 @@
 import pytest
 
-from tests.pages.cluster import DESK
-from tests.pages.reader import block_of, follow, reading
+from tests.kits.pages.cluster import DESK
+from tests.kits.pages.reader import block_of, follow, reading
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

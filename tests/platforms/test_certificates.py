@@ -5,7 +5,7 @@ import ssl
 import subprocess
 
 from raftlog import system
-from tests.pages.reader import block_of
+from tests.kits.pages.reader import block_of
 
 
 def test_the_certificates_of_the_manual_pass_strict_verification(tmp_path):

@@ -22,17 +22,17 @@ from partitions.broker.server.host.shutdown import unless_stopped
 from partitions.clients.kafka import Client, dialing
 from partitions.clients.tools.admin import connecting as commands
 from partitions.clients.tools.target import step_s
-from raftlog import free_ports, system
+from raftlog import free_ports
 from raftlog.errors import Misconfigured
 from raftlog.host import PeerAddress, connecting
 from raftlog.host import mesh as mesh_module
 from raftlog.host.connecting import Connector, Patience
 from raftlog.host.peer_listener import bind, listen
-from tests.raftlog.host.test_mesh import Peer, hello
-from tests.waiting import until
+from tests.kits.raftlog.mesh import Peer, hello
+from tests.kits.waiting import until
+from tests.platforms.ipv6 import needs_ipv6
 
 PATIENCE_S = 60
-needs_ipv6 = pytest.mark.skipif(not system.is_own_address("::1"), reason="loopback has no ::1")
 
 
 class NameServer:

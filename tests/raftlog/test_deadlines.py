@@ -2,7 +2,7 @@
 
 from raftlog.deadlines import STALE_MAX, Deadlines
 from raftlog.testing.reactor import VirtualReactor
-from tests.partitions.broker.api.fakes import ManualReactor
+from tests.kits.broker.fakes import ManualReactor
 
 
 def test_each_item_is_called_at_its_deadline() -> None:

@@ -18,7 +18,7 @@ from raftlog.interruptions import hidden_signal_exception, is_interruption, sign
 from raftlog.testing.disk import VirtualDisk
 from raftlog.untrusted_cbor import ONLY_BIGNUMS, decode_stored
 from raftlog.wal import Wal
-from tests.raftlog.signals import TimeLimit, raise_in_handler, run_handler
+from tests.kits.raftlog.signals import TimeLimit, raise_in_handler, run_handler
 
 
 def plain(number, frame):

@@ -20,7 +20,7 @@ from raftlog import free_ports, system
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import LOCK_NAME, DirectoryLock
 from raftlog.system import kernel
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 from tests.platforms.portable.sitecustomize import F_FULLFSYNC, NOT_PORTABLE, remove
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -3,7 +3,7 @@ from random import Random
 import pytest
 
 from raftlog.timeouts import SLICE_US, Timeouts
-from tests.partitions.broker.api.fakes import ManualReactor
+from tests.kits.broker.fakes import ManualReactor
 
 
 def test_a_timeout_is_never_early_and_hardly_late() -> None:

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftlog.untrusted_cbor import ONLY_BIGNUMS, InvalidCbor, decode_plain, decode_stored
-from tests.own_process import in_own_process
+from tests.kits.own_process import in_own_process
 
 leaves = (
     st.none()

@@ -14,10 +14,10 @@ from cli.supervision import processes
 from partitions.protocol.wire import ApiKey
 from partitions.protocol.wire.messages import Message
 from raftlog import free_ports
-from tests.live import raw
-from tests.live.cluster import controller_named_by
-from tests.live.waiting import wait_for
-from tests.partitions.protocol.wire.bodies import classes_of
+from tests.kits.broker.bodies import classes_of
+from tests.kits.live import raw
+from tests.kits.live.cluster import controller_named_by
+from tests.kits.live.waiting import wait_for
 from tests.releases import ROOT
 
 PATIENCE_S = 60.0

@@ -41,11 +41,11 @@ from partitions.protocol.records import Record, build_batch, parse_header
 from partitions.testing import SimCluster
 from partitions.testing.serving import ServerConnection
 from raftlog import launcher
-from tests.cli.conftest import Result, Runner, send_commands_to
-from tests.live.cluster import STOP_S
-from tests.live.sasl_broker import SaslBroker, sasl_broker
-from tests.live.waiting import wait_for
-from tests.partitions.kit import batch_of
+from tests.kits.cli.runner import Result, Runner, send_commands_to
+from tests.kits.live.cluster import STOP_S
+from tests.kits.live.sasl_broker import SaslBroker, sasl_broker
+from tests.kits.live.waiting import wait_for
+from tests.kits.sim.clusters import batch_of
 
 USER, PASSWORD = "alice", "a-long-password"
 SETTINGS = {acls.AUTHORIZER: acls.STANDARD, "super.users": "User:ANONYMOUS"}

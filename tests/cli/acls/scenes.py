@@ -11,8 +11,8 @@ from urllib.request import ProxyHandler, Request, build_opener
 
 from partitions.testing import SimCluster
 from tests.cli.acls.kit import PASSWORD, USER, LiveSite, SimSite, Site
-from tests.live.cluster import STOP_S
-from tests.partitions.kit import batch_of
+from tests.kits.live.cluster import STOP_S
+from tests.kits.sim.clusters import batch_of
 
 Step = str | Callable[..., object]
 """A command of the administrator, or a function of the site."""

@@ -5,7 +5,7 @@ import pytest
 from metadata.cluster.settings.security import AUTHORIZER
 from partitions.broker.assembly.broker import Broker
 from tests.cli.acls.kit import SimSite
-from tests.mutants import caught
+from tests.kits.mutants import caught
 
 CREATE = "acl create alice --produce t"
 

@@ -34,7 +34,7 @@ from partitions.testing.network import SimNetwork
 from partitions.testing.object_store import MemoryBucket
 from tests.cli.acls.kit import SETTINGS, SimSite
 from tests.cli.acls.scenes import SCENES
-from tests.partitions.kit import batch_of
+from tests.kits.sim.clusters import batch_of
 
 SMALL, LARGE = 2, 8
 FAR_US = 30_000

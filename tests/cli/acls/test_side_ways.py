@@ -12,8 +12,8 @@ from partitions.clients.kafka import ClientError, CoordinatorDestination
 from partitions.clients.kafka.groups.share_consumer import ShareConsumer
 from partitions.protocol import wire
 from tests.cli.acls.kit import SimSite, acl
-from tests.mutants import caught
-from tests.partitions.clients.copy.kit import values
+from tests.kits.clients.copies import values
+from tests.kits.mutants import caught
 
 NAME = "errors.deadletterqueue.topic.name"
 COPY = "errors.deadletterqueue.copy.record.enable"

@@ -11,7 +11,7 @@ from partitions.clients.kafka import Client, TopicPartition, records, topics
 from partitions.clients.tools.admin.topics import described
 from partitions.clients.tools.errors import Failed
 from partitions.protocol.records import Record, build_batch
-from tests.cli.bench.test_pacing import PLAN
+from tests.cli.bench.plans import PLAN
 
 BATCH = bytes(build_batch([Record(value=b"x")] * 3, base_timestamp=1))
 

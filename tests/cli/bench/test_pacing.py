@@ -7,17 +7,12 @@ import pytest
 
 from cli.bench import page, report
 from cli.bench.pacing import Pacer
-from cli.bench.plan import BenchPlan, MeasurementLength
 from cli.bench.rounds import Round
 from cli.bench.statistics import INTERVALS_MAX, LatencyHistogram, Timeline
 from cli.bench.topics import BenchTopic
+from tests.cli.bench.plans import COUNT, PLAN, RATE, WARMUP
 
-RATE, COUNT, WARMUP = 500, 5000, 500
-"""One second of warm-up, then ten that count."""
 TRIP_S = 0.002
-PLAN = BenchPlan(
-    [b"x"], MeasurementLength(10), MeasurementLength(1), 1, False, RATE, None, True, 1, 1, {}, 1, 1
-)
 
 
 @dataclass

@@ -22,7 +22,7 @@ from partitions.clients.tools.client_settings.security import parse
 from partitions.clients.tools.errors import Failed
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.cli.conftest import answering
+from tests.kits.cli.runner import answering
 
 D = wire.describe_configs
 M = wire.metadata

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from cli.exits import ExitCode
-from tests.cli.conftest import Runner
-from tests.cli.debug_bundle.kit import unpacked
+from tests.kits.cli.debug_bundle import unpacked
+from tests.kits.cli.runner import Runner
 
 
 @pytest.fixture

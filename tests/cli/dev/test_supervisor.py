@@ -23,7 +23,8 @@ from cli.exits import ExitCode, exit_code
 from cli.supervision import processes
 from partitions.clients.tools.errors import Failed
 from tests.cli import fake_broker
-from tests.waiting import until
+from tests.cli.dev.processes import alive
+from tests.kits.waiting import until
 
 PATIENCE_S = 20.0
 
@@ -75,15 +76,6 @@ class Bench:
     def published(self) -> dict[int, int | None]:
         content = json.loads(self.ready_file.read_text(encoding="utf-8"))
         return {broker["id"]: broker["pid"] for broker in content["brokers"]}
-
-
-def alive(pid: int | None) -> bool:
-    assert pid is not None
-    try:
-        os.kill(pid, 0)
-    except ProcessLookupError:
-        return False
-    return True
 
 
 async def test_a_cluster_comes_up_is_published_and_goes_without_a_trace(tmp_path: Path) -> None:

@@ -4,28 +4,21 @@ import json
 import stat
 from pathlib import Path
 
-import click
 import pytest
 from click.shell_completion import ShellComplete
 
 from cli.exits import ExitCode
-from cli.input.connection_options import cluster_choice
 from cli.main import cli
-from cli.shared_options import Target, target_options
+from cli.shared_options import Target
 from metadata.input.files import InvalidFile
 from partitions.clients.tools.addresses import parse_addresses
 from partitions.clients.tools.client_settings import profiles
 from partitions.clients.tools.client_settings.client_files import read_client_file
-from partitions.clients.tools.destination import cluster_of
 from partitions.clients.tools.errors import Failed
 from partitions.clients.tools.librdkafka import clients
+from tests.cli.input.destinations import decided
 
 SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule"
-
-
-def decided(*arguments):
-    command = click.command()(target_options(lambda target: None))
-    return cluster_of(cluster_choice(command.make_context("c", list(arguments))))
 
 
 def read(text):

@@ -5,9 +5,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.cli.mock_cluster import MockCluster
 from tests.cli.pseudo_terminal import Terminal
-from tests.soak import first
+from tests.kits.cli.mock_cluster import MockCluster
+from tests.kits.soak import first
 
 SHELLS = ("bash", "zsh", "fish")
 

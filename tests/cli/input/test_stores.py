@@ -13,8 +13,8 @@ from cryptography.hazmat.primitives.serialization import pkcs12
 
 from partitions.clients.tools.client_settings.security import parse
 from partitions.clients.tools.errors import Failed
-from tests.cli.input.test_destination import decided
-from tests.partitions.clients.tools.admin.test_security import PATIENCE_S, server
+from tests.cli.input.destinations import decided
+from tests.kits.clients.kafka import PATIENCE_S, server
 
 ROOT = trustme.CA()
 CLIENT = ROOT.create_child_ca().issue_cert("alice", common_name="alice")

@@ -3,10 +3,8 @@
 import json
 import threading
 from base64 import urlsafe_b64decode
-from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from types import SimpleNamespace
-from urllib.parse import parse_qsl
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException
@@ -19,41 +17,10 @@ from partitions.clients.tools.client_settings.security import GRANTS, parse
 from partitions.clients.tools.errors import Failed, TimedOut, Unreachable
 from partitions.clients.tools.librdkafka import clients
 from partitions.clients.tools.target import Target
-from tests.cli.input.test_destination import decided
+from tests.cli.input.destinations import decided
+from tests.kits.cli.token_endpoint import BEARER, SECRET, provider
 
-BEARER = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n"
-SECRET = {"method": "oidc", "client.id": "me", "client.secret": "secret"}
-
-
-class Endpoint(BaseHTTPRequestHandler):
-    def do_POST(self):
-        form = dict(parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
-        self.server.requests.append((self.headers["Authorization"], form))
-        self.send_response(self.server.status)
-        self.send_header("Location", "/elsewhere")
-        self.end_headers()
-        self.wfile.write(self.server.body)
-
-    def do_GET(self):
-        self.server.requests.append((self.headers["Metadata"], self.path))
-        self.send_response(200)
-        self.end_headers()
-        self.wfile.write(b'{"access_token": "got"}')
-
-    def log_message(self, *_):
-        pass
-
-
-@pytest.fixture
-def provider():
-    with HTTPServer(("127.0.0.1", 0), Endpoint) as server:
-        server.requests, server.status, server.body = [], 200, b'{"access_token": "T"}'
-        server.setting = {"token.endpoint.url": f"http://127.0.0.1:{server.server_port}/token"}
-        thread = threading.Thread(target=server.serve_forever, args=[0.01])
-        thread.start()
-        yield server
-        server.shutdown()
-        thread.join()
+__all__ = ["provider"]
 
 
 def authenticator(settings, more=""):

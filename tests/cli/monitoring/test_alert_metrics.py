@@ -37,12 +37,12 @@ from partitions.testing.broker import SimCompactor
 from partitions.testing.object_store import Fate
 from raftlog import free_ports
 from raftlog.boundary import watching
-from tests.live.sasl_broker import sasl_broker
-from tests.live.waiting import wait_for
-from tests.metadata.store.virtual import VirtualStore
-from tests.partitions.broker.ops.strict import parse
-from tests.partitions.broker.tiering.rig import GONE, ON
-from tests.partitions.clients.copy.kit import COMPACTED, Site
+from tests.kits.broker.tiering import GONE, ON
+from tests.kits.clients.copies import COMPACTED, Site
+from tests.kits.live.sasl_broker import sasl_broker
+from tests.kits.live.waiting import wait_for
+from tests.kits.store.virtual import VirtualStore
+from tests.kits.strict_metrics import parse
 
 SECOND_US = 1_000_000
 NO_CLIENTS = ConnectionStatistics(*len(ConnectionStatistics._fields) * [0])

@@ -14,7 +14,7 @@ from partitions.broker.ops.collector import TABLE
 from partitions.clients.copy.metrics import SECTION
 from partitions.protocol.health_causes import OUTAGES, HealthCause
 from raftlog.metrics.metric import MetricKind
-from tests.pages.links import anchors
+from tests.kits.pages.links import anchors
 from tests.releases import ROOT
 
 ALERTS = [alert for group in alerts.GROUPS.values() for alert in group]

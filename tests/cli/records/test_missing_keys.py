@@ -9,8 +9,8 @@ from cli.exits import ExitCode
 from cli.records import missing_keys
 from partitions.clients.kafka import ClientError, configs, topics
 from partitions.protocol.errors import ErrorCode
-from tests.cli.simulated_groups import Broker
-from tests.metadata.input.saving import WAYS, saved
+from tests.kits.cli.simulated_groups import Broker
+from tests.kits.metadata.saving import WAYS, saved
 
 GOOD = [(b"a", b"1"), (b"b", b"2")]
 

@@ -14,10 +14,10 @@ from cli.records.json_input import json_records
 from cli.records.parsing import Outgoing, TextOptions, text_records
 from cli.records.rendering import formatter, json_lines
 from metadata.input.files import InvalidFile
-from tests.cli.conftest import Runner
-from tests.cli.mock_cluster import MockCluster
 from tests.cli.records.kit import single
-from tests.metadata.input.saving import WAYS, saved
+from tests.kits.cli.mock_cluster import MockCluster
+from tests.kits.cli.runner import Runner
+from tests.kits.metadata.saving import WAYS, saved
 
 
 def text(data: bytes, **how: Any) -> list[Outgoing]:

@@ -20,7 +20,7 @@ from partitions.clients.kafka import (
 from partitions.clients.tools.errors import Denied, Failed, TimedOut
 from partitions.clients.tools.target import Target
 from partitions.protocol.records import Record, build_batch
-from tests.cli.simulated_groups import Broker
+from tests.kits.cli.simulated_groups import Broker
 
 KEYS = [b"customer-%d" % n for n in range(24)]
 TOMBSTONES = [Outgoing(key, None) for key in KEYS]

@@ -13,8 +13,8 @@ from cli.exits import ExitCode
 from cli.records.rendering import formatter
 from cli.terminal import output
 from cli.terminal.output import emit_record, emit_rows
-from tests.cli.conftest import Runner
 from tests.cli.records.kit import single
+from tests.kits.cli.runner import Runner
 
 ROWS: list[dict[str, Any]] = [
     {"name": "a", "replicas": [1, 2], "leader": None, "hidden": 1},

@@ -7,7 +7,7 @@ from partitions.broker.ops.collector import TABLE
 from partitions.broker.ops.exported_metrics import METRICS, WORKER_UP
 from raftlog.histogram import Histogram
 from raftlog.metrics import exposition
-from tests.partitions.broker.ops.strict import parse
+from tests.kits.strict_metrics import parse
 
 
 def page(connections: int, *, openmetrics: bool) -> bytes:

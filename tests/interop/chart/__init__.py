@@ -13,10 +13,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from jepsen.systems.kafka_jars import MissingTool
-from tests.containers import podman
 from tests.interop.chart import images, node
 from tests.interop.chart.steps import STEPS
 from tests.interop.results import FAILED, Result
+from tests.kits.programs import podman
 
 PREFIX = "kubernetes: "
 PACKAGES = "containerd containernetworking-plugins conntrack catatonit"

@@ -3,7 +3,7 @@
 import shutil
 from pathlib import Path
 
-from tests.containers.podman import Podman, open_podman
+from tests.kits.programs.podman import Podman, open_podman
 from tests.releases import RELEASES, last_release
 
 REPOSITORY = "localhost/quorate-plain"

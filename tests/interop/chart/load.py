@@ -9,8 +9,8 @@ import time
 from confluent_kafka import Consumer, Producer
 
 from tests.interop.chart.node import until
-from tests.live.clients.confluent_client import read_to_end, silent
-from tests.live.load import NO_OFFSET, Delivered, check_exactly_once
+from tests.kits.live.clients.confluent_client import read_to_end, silent
+from tests.kits.live.load import NO_OFFSET, Delivered, check_exactly_once
 
 BOOTSTRAP = "quorate.default.svc.cluster.local:9092"
 TOPIC, PARTITIONS = "orders", 6

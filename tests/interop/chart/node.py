@@ -14,10 +14,10 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 
-from tests.containers.engine import CHECKOUT
-from tests.interop import conda, kubernetes
 from tests.interop.chart import images
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
+from tests.kits.programs import conda, kubernetes
+from tests.kits.programs.containers import CHECKOUT
 
 PROGRAMS = {
     "kube-apiserver": "kubernetes-server",

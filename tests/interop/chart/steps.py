@@ -11,12 +11,12 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
 from raftlog import __version__
-from tests.containers.engine import CHECKOUT
 from tests.interop.chart import images, node
 from tests.interop.chart.load import BOOTSTRAP, PARTITIONS, TOPIC, SteadyLoad
 from tests.interop.chart.node import attempt, run, until, until_success
 from tests.interop.results import ERRORS, FAILED, PASSED, Result
-from tests.live.clients.confluent_client import silent
+from tests.kits.live.clients.confluent_client import silent
+from tests.kits.programs.containers import CHECKOUT
 from tests.releases import RELEASES
 
 CHART = "packaging/helm/quorate"

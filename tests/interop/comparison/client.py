@@ -14,7 +14,7 @@ from partitions.protocol.wire import ApiKey
 from partitions.protocol.wire.schema import WireSchema, load_index, load_schema
 from tests.interop.comparison.normalization import Normalizer, by_liveness
 from tests.interop.comparison.sloppiness import sloppy
-from tests.partitions.protocol.wire.bodies import classes_of
+from tests.kits.broker.bodies import classes_of
 
 RESPONSE_S = 60.0
 SETTLE_S = 20.0

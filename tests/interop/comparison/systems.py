@@ -13,8 +13,8 @@ from partitions.protocol.internal_topics import CONSUMER_OFFSETS, TRANSACTION_ST
 from partitions.protocol.wire import ApiKey, supports
 from tests.interop.comparison.client import Client, System, Transcript
 from tests.interop.comparison.normalization import Normalizer
-from tests.live.cluster import running
-from tests.live.waiting import wait_for
+from tests.kits.live.cluster import running
+from tests.kits.live.waiting import wait_for
 
 Address = tuple[str, int]
 

@@ -14,7 +14,7 @@ import psycopg2  # type: ignore[import-untyped]
 from tests.interop.etcd.patroni import TTL_S, Patroni, secure
 from tests.interop.etcd.servers import Servers
 from tests.interop.results import ERRORS, FAILED, PASSED, Result
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 PATIENCE_S = 120.0
 CONNECT_S = 2

@@ -8,8 +8,8 @@ from typing import Any
 from urllib.parse import urlencode
 from urllib.request import ProxyHandler, Request, build_opener
 
-from tests.browser import PATIENCE_S, Browser, chromium
 from tests.interop.keycloak.server import ADMIN, HOST, PASSWORD
+from tests.kits.browser import PATIENCE_S, Browser, chromium
 
 CONSOLE = "https://console.example.com:8443"
 

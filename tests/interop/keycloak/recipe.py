@@ -14,11 +14,11 @@ from jepsen.links import namespaces
 from jepsen.systems.kafka_jars import MissingTool
 from tests.interop.keycloak import server
 from tests.interop.results import PASSED, Result, result_of
-from tests.live.cluster import ROOT
-from tests.live.waiting import wait_for
-from tests.pages import lone_broker
-from tests.pages.machines import Machine, open_site
-from tests.pages.reader import SOON_S, Reader, block_of, follow
+from tests.kits.live.cluster import ROOT
+from tests.kits.live.waiting import wait_for
+from tests.kits.pages import lone_broker
+from tests.kits.pages.machines import Machine, open_site
+from tests.kits.pages.reader import SOON_S, Reader, block_of, follow
 
 PREFIX = "Keycloak:"
 PAGE = "operate/teams.md"

@@ -8,8 +8,8 @@ from pathlib import Path
 import trustme
 
 from jepsen.systems import kafka_jars
-from tests.live.waiting import wait_for
-from tests.pages.machines import PATIENCE_S, Machine
+from tests.kits.live.waiting import wait_for
+from tests.kits.pages.machines import PATIENCE_S, Machine
 
 HOST = "id.example"
 ADMIN, PASSWORD = "keycloak-admin", "of-keycloak-admin"

@@ -18,7 +18,7 @@ from tests.interop.old_clients.processes import (
     place,
     produce,
 )
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 LARGE_BYTES = 150_000
 """More than two blocks of LZ4 or snappy."""

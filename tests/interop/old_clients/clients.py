@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from jepsen.systems import kafka_jars as jars
-from tests.interop import conda
+from tests.kits.programs import conda
 
 OLD_JAVA = "21"
 OLD_PYTHON = "3.11"

@@ -33,9 +33,9 @@ from partitions.protocol.records import iter_records, parse_header, split_batche
 from partitions.protocol.wire import ApiKey
 from raftlog.metrics.parsing import families
 from tests.interop.old_clients.processes import PASSWORD, PATIENCE_S, Access, Message
-from tests.live.raw import connected, leaders
-from tests.live.waiting import wait_for
-from tests.partitions.broker.api.requests import fetch
+from tests.kits.broker.requests import fetch
+from tests.kits.live.raw import connected, leaders
+from tests.kits.live.waiting import wait_for
 
 FETCH_REQUESTS = "kafka_server_brokertopicmetrics_totalfetchrequests_total"
 MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")

@@ -8,7 +8,7 @@ from tempfile import NamedTemporaryFile
 from typing import IO, NamedTuple
 
 from tests.interop.old_clients.clients import Client
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 PATIENCE_S = 60.0
 LOGGED = 900

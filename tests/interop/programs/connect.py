@@ -12,7 +12,7 @@ from jepsen.systems.brokers import BrokerSystem
 from tests.interop.programs.java import JavaProgram
 from tests.interop.programs.outputs import File, Topic, in_line
 from tests.interop.programs.program import EXPIRY_MS, REPLICAS, create_topics
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 TOPIC = "lines"
 TEXT = "org.apache.kafka.connect.storage.StringConverter"

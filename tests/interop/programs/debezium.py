@@ -15,7 +15,7 @@ from tests.interop.etcd import patroni
 from tests.interop.programs.connect import ConnectWorker
 from tests.interop.programs.outputs import Topic
 from tests.interop.programs.program import REPLICAS
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 TABLES = ("orders", "refunds")
 JSON = "org.apache.kafka.connect.json.JsonConverter"

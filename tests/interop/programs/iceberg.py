@@ -12,7 +12,7 @@ from jepsen.systems.brokers import BrokerSystem
 from tests.interop.programs.connect import ConnectWorker
 from tests.interop.programs.outputs import Output
 from tests.interop.programs.program import EXPIRY_MS, create_topics, produce
-from tests.pages.blocks import DOCS, files
+from tests.kits.pages.blocks import DOCS, files
 
 TOPIC = "orders"
 

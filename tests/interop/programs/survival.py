@@ -20,7 +20,7 @@ from jepsen.clients.kafka import silent
 from jepsen.systems.brokers import BrokerSystem
 from tests.interop.programs.program import Program
 from tests.interop.results import ERRORS, PASSED, Result, failed
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 CAUGHT_UP_S = 120.0
 IN_SYNC_S = 90.0

@@ -17,7 +17,6 @@ from confluent_kafka.admin import OffsetSpec
 
 from jepsen.systems import kafka_jars as jars
 from jepsen.systems.quorate import Quorate
-from tests.interop import npm
 from tests.interop.broker_batches import MARKERS
 from tests.interop.old_clients import clients
 from tests.interop.old_clients.clients import CURRENT, OLD, Client
@@ -26,7 +25,8 @@ from tests.interop.old_clients.processes import PATIENCE_S, Member, Message, mem
 from tests.interop.old_clients.rows import attempt
 from tests.interop.results import Result
 from tests.interop.shapes.table import LOG_END, PREFIX, CompactedLog, Log, Table
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
+from tests.kits.programs import npm
 
 HERE = Path(__file__).parent
 COMMITTED, UNCOMMITTED = LEVELS = "read_committed", "read_uncommitted"

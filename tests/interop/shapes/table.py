@@ -13,7 +13,7 @@ from partitions.protocol.records import Record, build_batch, parse_header
 from partitions.protocol.records.imported import SPAN_MAX
 from tests.interop.old_clients.cluster import Cluster, now_ms, send
 from tests.interop.old_clients.processes import PATIENCE_S, Message
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 LARGE_BYTES = 1_100_000
 """More than any client fetches of a partition by default."""

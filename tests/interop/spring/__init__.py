@@ -10,7 +10,7 @@ from tempfile import TemporaryDirectory
 from jepsen.systems import kafka_jars
 from partitions.testbroker import kafka_broker
 from tests.interop.results import PASSED, Result, result_of
-from tests.pages.blocks import DOCS, files
+from tests.kits.pages.blocks import DOCS, files
 
 NAME = "Spring Boot, with a password"
 HERE = Path(__file__).parent

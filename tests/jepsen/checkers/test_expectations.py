@@ -10,8 +10,8 @@ from jepsen.clients.client import number_in
 from jepsen.workers import Awaited
 from jepsen.workloads import WORKLOADS, judging
 from tests.jepsen.checkers.histories import history
-from tests.jepsen.checkers.test_availability import HEAL, KILL
-from tests.jepsen.checkers.test_availability import history as timed
+from tests.jepsen.checkers.timed_histories import HEAL, KILL
+from tests.jepsen.checkers.timed_histories import history as timed
 
 SENT = '0 ok send [["send", 0, [0, 1]], ["send", 0, [1, 2]]]'
 BOTH = '[["poll", {"0": [[0, 1], [1, 2]]}]]'

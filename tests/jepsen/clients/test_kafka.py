@@ -5,7 +5,7 @@ import pytest
 
 from jepsen.clients.kafka import KafkaClient, create_topics
 from partitions.testbroker import Kafka
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 pytestmark = pytest.mark.live
 

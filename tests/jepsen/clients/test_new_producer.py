@@ -8,8 +8,8 @@ from jepsen.clients.client import Unknown
 from jepsen.clients.new_producer import LINGER_S, NewProducers
 from partitions.testing.consumer import SimConsumer
 from partitions.testing.network import address_of
-from tests.partitions.sim.reassignment_kit import TOPIC
-from tests.partitions.sim.stories import US, assert_catches, wait, with_partition
+from tests.kits.sim.reassignments import TOPIC
+from tests.kits.sim.stories import US, assert_catches, wait, with_partition
 
 NODES = [1, 2, 3]
 

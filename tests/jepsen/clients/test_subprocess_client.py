@@ -11,9 +11,9 @@ import pytest
 
 from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.subprocess_client import SubprocessClient
-from tests.isolation import python_path
-from tests.live.cluster import ROOT
-from tests.live.waiting import wait_for
+from tests.kits.isolation import python_path
+from tests.kits.live.cluster import ROOT
+from tests.kits.live.waiting import wait_for
 
 
 class Echo:

@@ -10,7 +10,7 @@ from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.kafka import create_topics
 from jepsen.clients.transactions import ABORTED_EVERY, TransactionClient
 from jepsen.systems import kafka_clients
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 PATIENCE_S = 30.0
 SETTINGS = json.dumps({"common": {}, "consumer": {}})

@@ -10,8 +10,8 @@ from jepsen.simulated import run_seed
 from jepsen.workloads import WORKLOADS
 from partitions.testing.logs import quiet_logs
 from tests.jepsen.damage import store_runs
-from tests.jepsen.workloads.test_workloads import Loop, sound
-from tests.partitions.clients.registry import runs as registry_runs
+from tests.jepsen.workloads.loop import Loop, sound
+from tests.kits.clients import registry_runs
 
 SEED = 1
 SCENARIOS = {

@@ -15,8 +15,8 @@ from jepsen.workers import ClientWorker, RunContext
 from jepsen.workloads import WORKLOADS
 from metadata.store.errors import OutcomeUnknown, StoreError
 from metadata.store.host.store import Store
-from tests.metadata.store.host import virtual
-from tests.metadata.store.virtual import VirtualStore
+from tests.kits.store import virtual_hosts
+from tests.kits.store.virtual import VirtualStore
 
 WORKERS, RATE = 4, 15
 LIMIT_S = 1.5
@@ -25,7 +25,7 @@ LIMIT_S = 1.5
 
 def history_of(workload: str, seed: int) -> list[Op]:
     run = _Run(workload, seed)
-    virtual.run(run.store, run.main)
+    virtual_hosts.run(run.store, run.main)
     return run.history
 
 
@@ -43,7 +43,7 @@ class _Run(RunContext):
         await trio.sleep(seconds)
 
     def new_client(self, number: int) -> _Client:
-        store = virtual.local(self.store, 1 + number % 3, self._nursery)
+        store = virtual_hosts.local(self.store, 1 + number % 3, self._nursery)
         return _Client(self.workload.client, store)
 
     async def main(self, nursery: trio.Nursery) -> None:

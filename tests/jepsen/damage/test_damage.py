@@ -15,7 +15,7 @@ from tests.jepsen.damage.damages import SHAPES, damages, silenced
 from tests.jepsen.damage.harmless import excuse
 from tests.jepsen.damage.simulated import SEED, history_of
 from tests.jepsen.reports.links import assert_linked
-from tests.soak import first
+from tests.kits.soak import first
 
 QUICK = ("txn", "table", "share", "delay", "lock")
 NAMES = first(len(QUICK), dict.fromkeys([*QUICK, *SHAPES]))

@@ -21,8 +21,8 @@ from jepsen.live.runner import LivePlan
 from jepsen.systems.processes import Processes
 from jepsen.workloads.register import RegisterWorkload
 from raftlog import launcher
-from tests.live.waiting import wait_for
-from tests.own_process import in_own_process
+from tests.kits.live.waiting import wait_for
+from tests.kits.own_process import in_own_process
 
 ROOT = Path(__file__).parents[3]
 

@@ -6,7 +6,7 @@ import pytest
 from jepsen.disks.disks import Disks
 from jepsen.disks.fault_flags import COUNT, ERROR, FULL, MET, SLOW, map_flags
 from jepsen.faults import disks, new_fault
-from tests.jepsen.memory import MemorySystem
+from tests.kits.memory_system import MemorySystem
 
 
 @pytest.fixture

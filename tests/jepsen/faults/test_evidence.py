@@ -7,8 +7,8 @@ import pytest
 from jepsen.clients.client import Failed
 from jepsen.faults import evidence, new_fault, processes
 from jepsen.faults.evidence import Evidence
-from tests.jepsen.faults.test_network import NotedLinks
-from tests.jepsen.memory import LEADER, MemorySystem
+from tests.jepsen.faults.links import NotedLinks
+from tests.kits.memory_system import LEADER, MemorySystem
 
 
 class CountingLinks(NotedLinks):

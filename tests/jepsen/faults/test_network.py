@@ -6,30 +6,11 @@ import pytest
 
 from jepsen.faults import FAULTS, new_fault
 from jepsen.faults.network import SHAPES, PartitionFault
-from jepsen.links.links import CLIENT, Effect, Link, Links
-from tests.jepsen.memory import LEADER, MemorySystem
+from jepsen.links.links import CLIENT, Effect
+from tests.jepsen.faults.links import LinkedSystem, NotedLinks
+from tests.kits.memory_system import LEADER
 
 FIVE = (1, 2, 3, 4, 5)
-
-
-class NotedLinks(Links):
-    """Links that record their faults."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.seen: list[frozenset[Link]] = []
-
-    def affected(self, effect: Effect) -> frozenset[Link]:
-        return self._all(effect)
-
-    def _apply(self) -> None:
-        self.seen.append(self._all("cut"))
-
-
-class LinkedSystem(MemorySystem):
-    def __init__(self) -> None:
-        super().__init__()
-        self.links = self.noted = NotedLinks()
 
 
 def heard(shape: str) -> list[str]:

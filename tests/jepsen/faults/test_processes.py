@@ -6,8 +6,8 @@ import pytest
 from jepsen.faults import FAULTS, new_fault, processes
 from jepsen.faults.network import between
 from jepsen.links.links import Link
-from tests.jepsen.faults.test_network import LinkedSystem
-from tests.jepsen.memory import LEADER, MemorySystem
+from tests.jepsen.faults.links import LinkedSystem
+from tests.kits.memory_system import LEADER, MemorySystem
 
 NAMES = ("kill", "pause", "pause-kill")
 NEED_MORE = (

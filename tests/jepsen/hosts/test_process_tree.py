@@ -9,7 +9,7 @@ import pytest
 
 from jepsen.adapter import Processes
 from jepsen.hosts import process_tree
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 NODE = """
 import os, sys

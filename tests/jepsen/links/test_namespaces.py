@@ -8,7 +8,7 @@ import pytest
 
 from jepsen.links.links import CLIENT
 from jepsen.links.namespaces import TOOLS, missing, open_switch
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root")

@@ -11,7 +11,7 @@ from jepsen.faults.network import between, one_way
 from jepsen.links.links import CLIENT
 from jepsen.links.proxies import Proxies, missing, open_proxies
 from raftlog import free_ports
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 PATIENCE_S = 10.0
 NODE = """

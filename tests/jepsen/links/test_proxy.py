@@ -13,7 +13,7 @@ from jepsen.links.proxy import DeliveryQueue, Direction, Directions, Proxy, Prox
 from jepsen.links.relay import CLOSED, PassThrough, RelayedChunk
 from raftlog import free_ports
 from raftlog.system import Address
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 HERE = ("127.0.0.1", 0)
 PATIENCE_S = 10.0

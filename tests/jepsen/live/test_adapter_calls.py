@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from jepsen import runs
-from tests.isolation import python_path
-from tests.live.cluster import ROOT
-from tests.live.waiting import wait_for
-from tests.soak import first
+from tests.kits.isolation import python_path
+from tests.kits.live.cluster import ROOT
+from tests.kits.live.waiting import wait_for
+from tests.kits.soak import first
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 

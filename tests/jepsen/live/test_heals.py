@@ -9,8 +9,8 @@ from jepsen import deadlines
 from jepsen.live.adapter_calls import AdapterCalls
 from jepsen.live.runner import LivePlan, LiveRun
 from jepsen.workloads.register import RegisterWorkload
-from tests.jepsen.memory import MemorySystem
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
+from tests.kits.memory_system import MemorySystem
 
 
 class Firewalled(MemorySystem):

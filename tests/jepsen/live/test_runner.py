@@ -25,7 +25,7 @@ from jepsen.live.runner import LivePlan, LiveRun
 from jepsen.workloads import WORKLOADS
 from jepsen.workloads.register import RegisterWorkload
 from jepsen.workloads.workload import Invocation
-from tests.jepsen.memory import Logs, MemorySystem
+from tests.kits.memory_system import Logs, MemorySystem
 
 NAMES = ("kill", "pause")
 CLIENTS = 3

@@ -35,7 +35,7 @@ from jepsen.systems.processes import Processes
 from jepsen.user_errors import failover_of
 from jepsen.workloads.register import RegisterWorkload
 from raftlog import free_ports
-from tests.jepsen.memory import LEADER, MemorySystem
+from tests.kits.memory_system import LEADER, MemorySystem
 
 
 class BusyLinks(Links):

@@ -8,7 +8,7 @@ import pytest
 from cli.main import main
 from metadata.cluster.settings import load_settings
 from raftlog.errors import Misconfigured
-from tests.live.cluster import ROOT
+from tests.kits.live.cluster import ROOT
 
 SERVERS = (
     "cli.commands.broker, cli.commands.dev, cli.commands.meta.serve, partitions.broker.server.host"

@@ -1,6 +1,6 @@
 import pytest
 
-from tests.jepsen.remote.sshd import open_cluster
+from tests.kits.programs.sshd import open_cluster
 
 
 @pytest.fixture

@@ -11,8 +11,8 @@ import pytest
 
 from jepsen.links.links import CLIENT
 from raftlog import launcher
-from tests.jepsen.remote.sshd import PATIENCE_S
-from tests.live import waiting
+from tests.kits.live import waiting
+from tests.kits.programs.sshd import PATIENCE_S
 
 pytestmark = pytest.mark.soak
 

@@ -12,8 +12,8 @@ from jepsen.links.links import CLIENT
 from jepsen.remote.logins import SshLogin
 from jepsen.remote.machines import open_machines
 from tests.jepsen.remote.service import Service
-from tests.jepsen.remote.sshd import PATIENCE_S
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
+from tests.kits.programs.sshd import PATIENCE_S
 
 FOREIGN = """nft add table inet theirs
 nft 'add chain inet theirs input { type filter hook input priority 0; }'"""

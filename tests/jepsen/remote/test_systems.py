@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from raftlog import launcher
-from tests.jepsen.remote.sshd import open_cluster
+from tests.kits.programs.sshd import open_cluster
 
 pytestmark = pytest.mark.soak
 RUN_S = 600.0

@@ -10,11 +10,11 @@ from jepsen.histories.foreign import completed
 from jepsen.histories.operation import HEAL, INFO, INVOKE, NEMESIS, OK, Op
 from jepsen.reports.glossary import MEANINGS
 from jepsen.workloads import WORKLOADS
-from tests.browser import chromium
-from tests.jepsen import memory
 from tests.jepsen.checkers.transactions.store import Store
 from tests.jepsen.workloads import services
-from tests.jepsen.workloads.test_workloads import Loop
+from tests.jepsen.workloads.loop import Loop
+from tests.kits import memory_system
+from tests.kits.browser import chromium
 
 pytestmark = pytest.mark.soak
 
@@ -77,11 +77,11 @@ def test_an_anomaly_is_explained_drawn_and_linked(browser, tmp_path):
 
 
 BROKEN = {
-    "queue": memory.Truncated,
-    "copy": memory.Skipping,
-    "register": memory.Stale,
-    "bank": memory.Torn,
-    "lock": memory.Forgotten,
+    "queue": memory_system.Truncated,
+    "copy": memory_system.Skipping,
+    "register": memory_system.Stale,
+    "bank": memory_system.Torn,
+    "lock": memory_system.Forgotten,
     "offsets": services.Careless,
     "share": services.Losing,
     "table": services.Leaky,

@@ -11,7 +11,7 @@ from partitions.clients.kafka import ClientError
 from partitions.protocol.errors import ErrorCode
 from partitions.testing import SimCluster
 from partitions.testing.client import ProducerIdentity
-from tests.partitions.sim.stories import within
+from tests.kits.sim.stories import within
 
 PIPELINED = 1
 

@@ -6,7 +6,7 @@ from jepsen.simulated import SCENARIOS, run_seed, system
 from jepsen.simulated.faults import FAULTS
 from jepsen.simulated.scenarios import Scenario
 from jepsen.simulated.schedule import ScheduledFault
-from tests.soak import first
+from tests.kits.soak import first
 
 
 def effects(monkeypatch, steps):

@@ -11,7 +11,7 @@ from jepsen.histories.operation import INVOKE, Op
 from jepsen.simulated import run_seed
 from jepsen.simulated.run import SimulatedRun
 from tests.jepsen.reports.links import assert_linked
-from tests.soak import first
+from tests.kits.soak import first
 
 ROOT = Path(__file__).resolve().parents[3]
 DIGEST = """

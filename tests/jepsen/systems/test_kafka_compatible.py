@@ -15,8 +15,8 @@ from partitions.clients.kafka.groups.descriptions import list_groups
 from partitions.clients.kafka.sockets import run
 from raftlog import free_ports
 from raftlog.addresses import split
-from tests.live.waiting import wait_for
-from tests.soak import first
+from tests.kits.live.waiting import wait_for
+from tests.kits.soak import first
 
 NAME = "kafka-compatible"
 RUNNING = {"bootstrap": "a.invalid:1,b.invalid:1"}

@@ -8,7 +8,7 @@ from jepsen import run_directories
 from jepsen.clients.lock_holders import EMBEDDABLE
 from jepsen.live.fixture_store import store_cluster
 from raftlog import launcher
-from tests.metadata.store.host.test_holders import WAYS
+from tests.kits.store.ways_to_hold import WAYS
 
 pytestmark = pytest.mark.live
 

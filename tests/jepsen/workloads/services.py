@@ -12,7 +12,7 @@ from jepsen.checkers.deliveries import ACCEPT, REJECT, RELEASE
 from jepsen.clients.client import Client, Failed
 from jepsen.workloads.queue import KEYS
 from jepsen.workloads.share import DELIVERIES_MAX
-from tests.jepsen.memory import SELDOM
+from tests.kits.memory_system import SELDOM
 
 
 class Group:

@@ -6,7 +6,7 @@ from typing import Any
 from metadata.cluster import records as r
 from metadata.cluster.image import MetadataImage
 from raftlog.types import ReplicaId
-from tests.metadata.cluster.samples import registered, uuid
+from tests.kits.metadata.samples import registered, uuid
 
 
 class Oracle:

@@ -14,9 +14,9 @@ from metadata.cluster.codec import (
     encode_entry,
 )
 from metadata.cluster.errors import RecordError, UnknownRecord
+from tests.kits.metadata.samples import registered, replica, uuid
+from tests.kits.own_process import in_own_process
 from tests.metadata.cluster.histories import History
-from tests.metadata.cluster.samples import registered, replica, uuid
-from tests.own_process import in_own_process
 
 SAMPLES: list[r.Record] = [
     r.ClusterCreated("c", 1),

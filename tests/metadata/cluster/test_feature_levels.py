@@ -29,7 +29,7 @@ from metadata.cluster.records import (
     FeatureLevelSet,
 )
 from raftlog.types import LogPosition
-from tests.metadata.cluster.samples import FORMER_FEATURES, after, registered
+from tests.kits.metadata.samples import FORMER_FEATURES, after, registered
 
 TOPIC = ConfigResource(ConfigResourceType.TOPIC, "t")
 BROKERS = ConfigResource(ConfigResourceType.BROKER, "")

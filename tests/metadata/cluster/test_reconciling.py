@@ -19,8 +19,8 @@ from metadata.cluster.reconciling.situation import (
     DiskState,
     LedPartition,
 )
-from tests.metadata.cluster.decisions.test_voters import image
-from tests.metadata.cluster.samples import replica
+from tests.kits.metadata.samples import replica
+from tests.metadata.cluster.decisions.voters import image
 
 TOPIC, FIRST = b"t" * 16, ("t", 0)
 TOTAL, MINIMUM = 1000, 20

@@ -8,7 +8,7 @@ import pytest
 
 from metadata.input import files
 from metadata.input.files import FileKind, InvalidFile
-from tests.metadata.input.saving import REFUSED, WAYS, saved
+from tests.kits.metadata.saving import REFUSED, WAYS, saved
 
 SMALL = FileKind("a test", 1024)
 

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from metadata.input import redaction
-from tests.growth import grows_linearly
+from tests.kits.growth import grows_linearly
 
 HIDDEN = redaction.HIDDEN
 

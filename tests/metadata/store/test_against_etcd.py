@@ -5,20 +5,16 @@ Every history begins in an empty store, at whatever revision etcd has come to by
 
 from collections.abc import Iterator, Sequence
 from random import Random
-from typing import Any
 
 import pytest
 
-from metadata.store import errors
-from metadata.store.errors import DuplicateKey, InvalidRequest, Refused
+from metadata.store.errors import DuplicateKey, InvalidRequest
 from metadata.store.operations import Compact, Delete, Operation, Revoke, Txn
-from metadata.store.state.machine import StoreMachine, checked_write, encode_entry, encode_write
-from metadata.store.state.results import RangeRows
 from metadata.store.state.rows import MODIFIED, VERSION
-from raftlog.types import LogPosition
-from tests.interop.etcd import release
+from tests.kits.programs import etcd_release
+from tests.kits.store.real_etcd import Answer, Etcd, Event, running
+from tests.metadata.store.beside_etcd import Ours
 from tests.metadata.store.histories import LEASES, Histories, dated
-from tests.metadata.store.real_etcd import Answer, Etcd, Event, running
 
 pytestmark = pytest.mark.soak
 
@@ -26,44 +22,9 @@ HISTORIES = 100
 LENGTH = 50
 
 
-def unpacked(value: Any) -> Any:
-    """An answer with lists for the rows of large results."""
-    return [unpacked(each) for each in value] if type(value) in (list, RangeRows) else value
-
-
-class Ours:
-    """A machine that begins where etcd is."""
-
-    def __init__(self, base: int) -> None:
-        machine = StoreMachine()
-        machine.on_answer = lambda session, number, answer: self._answers.append(answer)
-        self._machine = machine
-        self._answers: list[Any] = []
-        self.keys, self.auth = machine.keys, machine.auth
-        self.keys.restore(base, base, [])
-
-    def ask(self, operation: Operation) -> Answer:
-        """As a write that came from outside."""
-        write = encode_write(0, 0, 0, operation)
-        try:
-            checked_write(write)
-        except Refused as error:
-            return 0, type(error), None
-        self._machine.apply(encode_entry([write]), LogPosition(1, 1, 0))
-        revision, refusal, value = self._answers.pop()
-        if refusal is not None:
-            return 0, type(errors.decode(refusal)), None
-        return revision, None, unpacked(value)
-
-    def events(self) -> list[Event]:
-        """All that is kept."""
-        kept = range(self.keys.compacted, self.keys.revision + 1)
-        return [change for revision in kept for change in self.keys.changes(revision)]
-
-
 @pytest.fixture(scope="module")
 def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Etcd]:
-    with running(tmp_path_factory.mktemp("etcd"), release.program()) as started:
+    with running(tmp_path_factory.mktemp("etcd"), etcd_release.program()) as started:
         yield started
 
 

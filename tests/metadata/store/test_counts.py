@@ -3,7 +3,7 @@
 import pytest
 
 from metadata.store.operations import Put
-from tests.metadata.store.virtual import VirtualStore
+from tests.kits.store.virtual import VirtualStore
 
 INTERVALS = 40
 

@@ -26,9 +26,9 @@ from raftlog import boundary, free_ports
 from raftlog.boundary import watching
 from tests.fuzz.requests import sessions
 from tests.fuzz.store import running
+from tests.kits.store.virtual import Asked, VirtualStore
 from tests.metadata.store.etcd.services.client import EtcdClient
 from tests.metadata.store.security.users import Client, Secured
-from tests.metadata.store.virtual import Asked, VirtualStore
 
 
 class Bug(Exception):

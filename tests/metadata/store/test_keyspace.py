@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from metadata.store.errors import Compacted, FutureRevision
 from metadata.store.state.keyspace import Keyspace
 from metadata.store.state.rows import KEY, VALUE, VERSION
-from tests.own_process import in_own_process
+from tests.kits.own_process import in_own_process
 
 KEYS = [b"a", b"ab", b"b", b"c"]
 STEPS = st.lists(

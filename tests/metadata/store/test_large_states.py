@@ -23,8 +23,8 @@ from metadata.store.state.rows import KEY, MODIFIED, VALUE, VERSION
 from metadata.store.state.transactions import read
 from metadata.store.values import StoreLimits
 from raftlog.engine import snapshot_transfer, stepwise
-from tests.metadata.store.virtual import GROUP, VirtualStore
-from tests.own_process import in_own_process
+from tests.kits.own_process import in_own_process
+from tests.kits.store.virtual import GROUP, VirtualStore
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from metadata.store.state.machine import encode_entry
 from raftlog.disk.properties import Properties, read_properties, write_properties
 from raftlog.engine import MachineReplica
 from raftlog.testing.disk import VirtualDisk, VirtualFile
-from tests.metadata.store.virtual import VirtualStore
+from tests.kits.store.virtual import VirtualStore
 
 
 @pytest.fixture

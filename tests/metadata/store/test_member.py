@@ -15,7 +15,7 @@ from metadata.store.values import StoreLimits
 from metadata.store.writes import CROWDED_US, CROWDED_WRITES
 from raftlog.engine import Outcome
 from raftlog.errors import Overloaded
-from tests.metadata.store.virtual import Asked, VirtualStore
+from tests.kits.store.virtual import Asked, VirtualStore
 
 
 def test_any_member_writes_and_reads() -> None:

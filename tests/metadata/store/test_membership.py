@@ -4,7 +4,7 @@ import pytest
 
 from metadata.store.errors import InvalidRequest, NotAMember
 from metadata.store.operations import AddMember, JoinMember, Put, Range, RemoveMember
-from tests.metadata.store.virtual import GROUP, VirtualStore
+from tests.kits.store.virtual import GROUP, VirtualStore
 
 
 def wait_voters(store: VirtualStore, *nodes: int) -> None:

@@ -18,11 +18,11 @@ from metadata.store.metrics import collector
 from metadata.store.metrics.table import SECTIONS
 from metadata.store.operations import Delete, Grant, Put, Range, Txn
 from raftlog import free_ports
-from tests.metadata.store.etcd.gateway.client import post
-from tests.metadata.store.etcd.grpc.client import START, WATCH, data, headers, whole_call
+from tests.kits.store.gateway_client import post
+from tests.kits.store.grpc_client import START, WATCH, data, headers, whole_call
+from tests.kits.store.virtual import VirtualStore
+from tests.kits.strict_metrics import parse
 from tests.metadata.store.host.processes import PATIENCE_S
-from tests.metadata.store.virtual import VirtualStore
-from tests.partitions.broker.ops.strict import parse
 
 PAGE = Path(__file__).resolve().parents[3] / "docs/reference/store-metrics.md"
 

@@ -20,9 +20,9 @@ from metadata.store.operations import REQUEST_BYTES_MAX
 from metadata.store.state.machine import PART_BYTES_MAX, StoreMachine
 from metadata.store.state.sessions import SESSIONS_MAX
 from raftlog import free_ports
+from tests.kits.store.virtual import VirtualStore
 from tests.metadata.store.etcd.services.client import EtcdClient
 from tests.metadata.store.security.users import Client
-from tests.metadata.store.virtual import VirtualStore
 
 MISSPELT = "127.0.0..1:1"
 

@@ -10,10 +10,10 @@ from metadata.store.etcd.services.health import probes_of
 from metadata.store.operations import Put, Range
 from metadata.store.reads import Reads
 from metadata.store.state.members import ListedMember
+from tests.kits.store import virtual_hosts
+from tests.kits.store.virtual import VirtualStore
 from tests.metadata.store.etcd.services.client import EtcdClient
-from tests.metadata.store.host import virtual
 from tests.metadata.store.security.users import Client
-from tests.metadata.store.virtual import VirtualStore
 
 
 def restarted_alone(*values, snapshot=False):
@@ -60,12 +60,12 @@ def test_it_catches_up_without_a_read_and_then_needs_no_majority():
 
     async def refused(nursery):
         with pytest.raises(Unavailable, match="has not caught up"):
-            await virtual.local(store, 1, nursery).get("a", max_age=inf)
+            await virtual_hosts.local(store, 1, nursery).get("a", max_age=inf)
 
     async def served(nursery):
-        assert (await virtual.local(store, 1, nursery).get("a", max_age=inf)).value == b"1"
+        assert (await virtual_hosts.local(store, 1, nursery).get("a", max_age=inf)).value == b"1"
 
-    virtual.run(store, refused)
+    virtual_hosts.run(store, refused)
     store.service.nodes[1].kill()
     store.start(1)
     store.start(2)
@@ -73,7 +73,7 @@ def test_it_catches_up_without_a_read_and_then_needs_no_majority():
     store.service.run(2)
     store.service.nodes[2].kill()
     store.service.run(5)
-    virtual.run(store, served)
+    virtual_hosts.run(store, served)
 
 
 def test_a_store_that_was_never_written_reads_as_empty():
@@ -84,7 +84,7 @@ def test_a_store_that_was_never_written_reads_as_empty():
 
 def test_a_member_that_is_not_among_the_first_ones_catches_up_too(monkeypatch):
     monkeypatch.setattr(
-        "tests.metadata.store.virtual.listed",
+        "tests.kits.store.virtual.listed",
         lambda each: ListedMember(each.node, b"x" * 16, "a:1"),
     )
     assert not VirtualStore(1).members[1].reads.need_not_ask(None)

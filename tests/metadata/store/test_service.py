@@ -11,7 +11,7 @@ from metadata.store.service import ROWS_MAX, StoreService
 from metadata.store.state.machine import encode_write
 from metadata.store.state.rows import KEY
 from raftlog.types import Buffer, ReplicaId
-from tests.metadata.store.virtual import VirtualStore
+from tests.kits.store.virtual import VirtualStore
 
 CLIENT = ReplicaId(9, b"")
 

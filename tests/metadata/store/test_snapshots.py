@@ -22,7 +22,7 @@ from metadata.store.stale_snapshots import STALE
 from metadata.store.state.machine import StoreMachine, encode_entry, encode_write
 from metadata.store.watchers import StoreWatchers
 from raftlog.types import LogPosition
-from tests.metadata.store.virtual import VirtualStore
+from tests.kits.store.virtual import VirtualStore
 
 
 def applied(machine: StoreMachine, operation: Operation, session: int = 0) -> list[object]:

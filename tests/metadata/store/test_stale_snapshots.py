@@ -6,7 +6,7 @@ from metadata.store import stale_snapshots
 from metadata.store.operations import Put
 from metadata.store.stale_snapshots import parts_of_replica, replayed
 from raftlog.errors import CannotSave
-from tests.metadata.store.virtual import VirtualStore
+from tests.kits.store.virtual import VirtualStore
 
 KEYS = 50
 """More than the entries of two snapshots."""

@@ -10,7 +10,7 @@ from metadata.store.state.machine import StoreMachine, encode_entry
 from metadata.store.upgrades import RAISE, SUPPORTED
 from raftlog.errors import CorruptLog
 from raftlog.types import LogPosition
-from tests.metadata.store.virtual import VirtualStore
+from tests.kits.store.virtual import VirtualStore
 
 
 @pytest.fixture(autouse=True)

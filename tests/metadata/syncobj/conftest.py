@@ -13,7 +13,7 @@ from structlog.testing import capture_logs
 
 from metadata.syncobj import SyncObj, SyncObjConf, SyncObjConsumer, replicated
 from raftlog import free_ports
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 PATIENCE_S = 30.0
 """For what takes milliseconds."""

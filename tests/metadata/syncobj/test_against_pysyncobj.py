@@ -11,7 +11,7 @@ from pysyncobj import SyncObjConsumer, replicated
 from pysyncobj.batteries import ReplCounter
 
 from raftlog import free_ports
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 from tests.metadata.syncobj.conftest import PATIENCE_S, Answers, two_members
 
 OURS = "metadata.syncobj"

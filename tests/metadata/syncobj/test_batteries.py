@@ -16,7 +16,7 @@ from metadata.syncobj.batteries import (
     ReplSet,
 )
 from tests.metadata.syncobj.conftest import Answers, Nothing, Start, take_snapshot
-from tests.metadata.syncobj.test_values import types
+from tests.metadata.syncobj.values import types
 
 Step = tuple[Any, ...]
 """A method, its arguments, and last what it returns, or the type of what it raises."""

@@ -22,7 +22,7 @@ from metadata.syncobj import (
 )
 from metadata.syncobj.batteries import ReplDict
 from metadata.syncobj.objects import LOST_RESULT
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 from tests.metadata.syncobj.conftest import PATIENCE_S, Answers, Nothing, Start, take_snapshot
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from metadata.syncobj import SyncObj, SyncObjException, initial_values, replicated_sync, state_file
 from metadata.syncobj.objects import REPLACE, ObjectTable, encode_arguments
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 from tests.metadata.syncobj.conftest import PATIENCE_S, Answers, Nothing, take_snapshot
 
 

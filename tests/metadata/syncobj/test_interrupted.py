@@ -10,9 +10,9 @@ import pytest
 
 from metadata.syncobj import FAIL_REASON, SyncObj, SyncObjException, replicated
 from metadata.syncobj.objects import ObjectTable
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
+from tests.kits.raftlog.signals import InterruptedLock, LineInterrupter, TimeLimit, raise_in_handler
 from tests.metadata.syncobj.conftest import PATIENCE_S
-from tests.raftlog.signals import InterruptedLock, LineInterrupter, TimeLimit, raise_in_handler
 
 STEPS = []
 """The next call runs these in its middle."""

@@ -24,7 +24,7 @@ from metadata.syncobj.host import DROPPED, NOT_ADDED
 from metadata.syncobj.syncobj import _address
 from raftlog import free_ports
 from raftlog.errors import Misconfigured
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 from tests.metadata.syncobj.conftest import PATIENCE_S, Answers, two_members
 
 

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from raftlog import free_ports
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 PATIENCE_S = 30.0
 IMPORT = "from pysyncobj import FAIL_REASON, replicated, SyncObj, SyncObjConf\n"

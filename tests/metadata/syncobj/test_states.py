@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from metadata.syncobj.states import PIECE, captured, check, digest, restored
-from tests.metadata.syncobj.test_values import Colour, types
+from tests.metadata.syncobj.values import Colour, types
 
 MANY = 2 * PIECE + 1
 

@@ -1,6 +1,5 @@
 """Values of replicated objects: what comes back is what was given, or it is refused."""
 
-import enum
 from collections import OrderedDict, deque, namedtuple
 from random import Random
 from typing import Any
@@ -10,12 +9,9 @@ import pytest
 
 from metadata.syncobj.values import DEPTH_MAX, decode, encode
 from raftlog.untrusted_cbor import InvalidCbor
+from tests.metadata.syncobj.values import Colour, types
 
 Point = namedtuple("Point", "x y")
-
-
-class Colour(enum.IntEnum):
-    RED = 1
 
 
 class Name(str):
@@ -31,17 +27,6 @@ VALUES: list[Any] = [
     {frozenset([(1, 2)]), (1,)},
     {"\ud800": ["a\udcff", "é"]},
 ]
-
-
-def types(value: Any) -> Any:
-    """A value with the types of all that is in it."""
-    if isinstance(value, dict):
-        return dict, [(types(key), types(each)) for key, each in value.items()]
-    if isinstance(value, set | frozenset):
-        return type(value), {repr(types(each)) for each in value}
-    if isinstance(value, list | tuple | deque):
-        return type(value), getattr(value, "maxlen", None), [types(each) for each in value]
-    return type(value), value
 
 
 @pytest.mark.parametrize("value", VALUES, ids=repr)

@@ -32,8 +32,8 @@ from partitions.object_stores.seam import (
 from partitions.object_stores.threads import ObjectStoreThreads
 from raftlog.disk.fs import OsFile, OsFileSystem
 from raftlog.host import TrioReactor
-from tests import s3_server
-from tests.s3_server import ACCESS_KEY, BUCKET, DROP, SECRET_KEY, S3Server
+from tests.kits import s3_server
+from tests.kits.s3_server import ACCESS_KEY, BUCKET, DROP, SECRET_KEY, S3Server
 
 Open = Callable[..., ObjectStore]
 LARGE = bytes(range(256)) * (PART_BYTES // 256) + b"end"

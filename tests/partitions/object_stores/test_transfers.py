@@ -10,8 +10,8 @@ import pytest
 from metadata.cluster.settings.tiering.url import parse_url
 from partitions.object_stores import cloud, folder
 from partitions.object_stores.seam import PART_BYTES, ObjectStoreStalled, ObjectStoreUnavailable
-from tests import s3_server
-from tests.s3_server import ACCESS_KEY, BUCKET, PIECE_BYTES, SECRET_KEY
+from tests.kits import s3_server
+from tests.kits.s3_server import ACCESS_KEY, BUCKET, PIECE_BYTES, SECRET_KEY
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from partitions.broker.api import ControllerReply
 from partitions.broker.security import ANONYMOUS, Operation, topic_resource
 from partitions.protocol.errors import ErrorCode
 from partitions.testing import SimCluster
-from tests.partitions.broker.security.test_acls import Caller
+from tests.partitions.broker.security.callers import Caller
 
 SETTLE_US = 1_000_000
 ACLS = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}

@@ -6,7 +6,7 @@ from metadata.cluster.feature_levels import AGREED_RETENTION, LEVEL_FEATURE
 from metadata.cluster.quorum import controller
 from metadata.cluster.settings import retention
 from partitions.testing import SimCluster
-from tests.partitions.clients.copy.kit import mutate
+from tests.kits.clients.copies import mutate
 from tests.partitions.sim.settings_kit import BROKER, succeed
 
 MS, BYTES, POLICY = "log.retention.ms", "log.retention.bytes", "log.cleanup.policy"

@@ -11,7 +11,7 @@ from partitions.broker.storage.segment import Segment
 from partitions.broker.storage.states import controls
 from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
-from tests.partitions.clients.copy.kit import mutate
+from tests.kits.clients.copies import mutate
 from tests.partitions.sim.settings_kit import TOPIC, succeed
 
 SETTINGS = {"log.retention.check.interval.ms": "500", "log.cleaner.backoff.ms": "500"}

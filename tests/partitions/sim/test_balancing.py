@@ -5,7 +5,7 @@ from collections import Counter
 from metadata.cluster.quorum.controller_operations import ALTER_CONFIGS
 from metadata.cluster.records import ConfigResource, ConfigResourceType
 from partitions.testing import SimCluster
-from tests.partitions.sim.test_voters import until_voters
+from tests.partitions.sim.voters import until_voters
 
 STEP_US = 100_000
 TOPICS, PARTITIONS = 3, 20

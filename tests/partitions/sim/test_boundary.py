@@ -19,8 +19,8 @@ from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
 from raftlog import boundary
 from raftlog.boundary import Boundary, watching
-from tests.partitions.sim.test_operations import told
-from tests.partitions.sim.test_times import wait
+from tests.kits.sim.scraping import told
+from tests.partitions.sim.waiting import wait
 
 PARTITION = TopicPartition("t", 0)
 OFTEN = {

@@ -14,11 +14,11 @@ from partitions.testing import SimCluster
 from partitions.testing.copies import check_copies, settle
 from raftlog.disk.properties import read_properties, write_properties
 from raftlog.errors import PeerFault
-from tests.partitions.kit import batch_of
-from tests.partitions.sim.test_creation import create, grow, missing
+from tests.kits.sim.clusters import batch_of
+from tests.kits.soak import first
+from tests.kits.waiting import sleep_until
+from tests.partitions.sim.creation import create, grow, missing
 from tests.partitions.sim.topic_kit import SECOND_US, ask
-from tests.soak import first
-from tests.waiting import sleep_until
 
 pytestmark = pytest.mark.sim
 

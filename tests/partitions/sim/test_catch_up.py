@@ -4,8 +4,8 @@ import pytest
 
 from partitions.testing import SimCluster
 from partitions.testing.client import SimClient
-from tests.partitions.kit import batch_of
-from tests.partitions.sim.reassignment_kit import settled
+from tests.kits.sim.clusters import batch_of
+from tests.kits.sim.reassignments import settled
 from tests.partitions.sim.settings_kit import BROKER, SETTLE_US, succeed
 from tests.partitions.sim.settings_kit import TOPIC as TOPICS
 

@@ -13,8 +13,8 @@ from partitions.testing import SimCluster
 from partitions.testing.copies import Violation, check_loops
 from partitions.testing.logs import quiet_logs
 from raftlog.testing.reactor import steady_reads
-from tests.partitions.broker.storage.kit import batch
-from tests.soak import first
+from tests.kits.broker.storage import batch
+from tests.kits.soak import first
 
 SECOND_US = 1_000_000
 

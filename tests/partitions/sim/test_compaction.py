@@ -2,16 +2,15 @@
 
 from partitions.broker.replicas.compaction import CompactedPartition
 from partitions.broker.replicas.replica import PartitionReplica
-from partitions.protocol.records import Record, build_batch, iter_records, split_batches
+from partitions.protocol.records import iter_records, split_batches
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.client import SimClient
+from tests.partitions.sim.keyed_records import TOPIC, write
 from tests.partitions.sim.settings_kit import TOPIC as TOPIC_RESOURCE
 from tests.partitions.sim.settings_kit import succeed
 from tests.partitions.sim.topic_kit import flip
 
-TOPIC = "words"
-KEYS = 5
 SECOND_US = 1_000_000
 COMPACTED = {"cleanup.policy": "compact", "segment.bytes": "2000"}
 
@@ -24,13 +23,6 @@ def started(seed: int, **configs: str) -> tuple[SimCluster, SimClient]:
     named = {name.replace("_", "."): value for name, value in configs.items()}
     cluster.run(client.create_topic(TOPIC, 1, 3, {**COMPACTED, **named}))
     return cluster, client
-
-
-async def write(client: SimClient, first: int, count: int = 60) -> None:
-    """Records with a few keys, and their number as value."""
-    for number in range(first, first + count):
-        record = Record(key=b"%d" % (number % KEYS), value=b"%06d" % number + bytes(200))
-        await client.produce(TOPIC, 0, bytes(build_batch([record], base_timestamp=1000)))
 
 
 async def read(client: SimClient) -> list[int]:

@@ -10,9 +10,9 @@ from partitions.protocol import wire
 from partitions.testing import SimClient, SimCluster
 from partitions.testing.leader_visibility import check_healed, check_leaders
 from partitions.testing.network import address_of
-from tests.partitions.kit import batch_of
-from tests.partitions.sim.test_observers import caught_up
-from tests.soak import first
+from tests.kits.sim.clusters import batch_of
+from tests.kits.soak import first
+from tests.partitions.sim.voters import caught_up
 
 TOPIC = "words"
 PARTITIONS = 6

@@ -6,10 +6,10 @@ import pytest
 
 from partitions.broker.storage.log import segment_producers
 from partitions.protocol.records import Record, build_batch
-from tests.partitions.kit import batch_of
-from tests.partitions.sim.reassignment_kit import TOPIC
-from tests.partitions.sim.stories import assert_catches, wait, with_partition, within
-from tests.partitions.sim.test_full_disk import MIB, SETTINGS, leave, refuse
+from tests.kits.sim.clusters import batch_of
+from tests.kits.sim.reassignments import TOPIC
+from tests.kits.sim.stories import assert_catches, wait, with_partition, within
+from tests.partitions.sim.full_disks import MIB, SETTINGS, leave, refuse
 
 PERIODIC_TASKS = {
     "compaction": {"cleanup.policy": "compact", "segment.ms": "3000"},

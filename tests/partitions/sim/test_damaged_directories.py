@@ -10,7 +10,7 @@ from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.consumer import SimConsumer
 from raftlog.testing.disk import VirtualDisk
-from tests.partitions.kit import batch_of
+from tests.kits.sim.clusters import batch_of
 from tests.partitions.sim.topic_kit import (
     BATCHES,
     SCRUBBING,

@@ -8,8 +8,8 @@ from partitions.clients.kafka import configs
 from partitions.clients.kafka.configs import ConfigOwnerType
 from partitions.testing import SimCluster
 from partitions.testing.copies import check_copies, settle
-from tests.partitions.broker.storage.kit import batch
-from tests.waiting import run_until
+from tests.kits.broker.storage import batch
+from tests.kits.waiting import run_until
 
 pytestmark = pytest.mark.sim
 

@@ -6,11 +6,11 @@ import pytest
 
 from partitions.testing.logs import quiet_logs
 from raftlog.errors import RaftError
-from tests.partitions.broker.recover.damaged import BATCHES, SPAN, Damaged, write
-from tests.partitions.broker.recover.kit import content
-from tests.partitions.broker.recover.test_salvage import offsets_of
-from tests.partitions.broker.replicas.test_returning import denied
-from tests.soak import first
+from tests.kits.broker.damaged import BATCHES, SPAN, Damaged, write
+from tests.kits.broker.recovery import content
+from tests.kits.soak import first
+from tests.partitions.broker.recover.salvaged import offsets_of
+from tests.partitions.broker.replicas.returning import denied
 
 ENDINGS = [".raft", ".wal", "metadata/snapshot", ".index", "/partitions", "/metadata", "/wal", ""]
 

@@ -11,7 +11,6 @@ from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.copies import settle
 from raftlog.types import METADATA_GROUP
-from tests.partitions.sim.test_observers import caught_up
 from tests.partitions.sim.topic_kit import (
     SECOND_US,
     TOPIC,
@@ -22,6 +21,7 @@ from tests.partitions.sim.topic_kit import (
     segments,
     started,
 )
+from tests.partitions.sim.voters import caught_up
 
 MANUAL = {"auto.leader.rebalance.enable": "false"}
 

@@ -9,10 +9,10 @@ from partitions.broker.assembly.operations import facts_of
 from partitions.broker.ops.health import readiness
 from partitions.clients.kafka import ClientError, TopicPartition, offsets
 from partitions.protocol.records import Record, build_batch
-from tests.partitions.kit import batch_of
-from tests.partitions.sim.reassignment_kit import TOPIC
-from tests.partitions.sim.stories import assert_catches, wait, with_partition, within
-from tests.partitions.sim.test_full_disk import MIB, SETTINGS, leave, unknown_disks
+from tests.kits.sim.clusters import batch_of
+from tests.kits.sim.reassignments import TOPIC
+from tests.kits.sim.stories import assert_catches, wait, with_partition, within
+from tests.partitions.sim.full_disks import MIB, SETTINGS, leave, unknown_disks
 
 BATCH = batch_of(bytes(250_000))
 MINIMUM = 4 * MIB

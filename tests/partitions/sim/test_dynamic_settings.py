@@ -5,7 +5,7 @@ import pytest
 from metadata.cluster.settings import TOPIC_CONFIGS
 from metadata.cluster.settings.definition import Scope, Whole
 from partitions.testing import SimCluster
-from tests.partitions.broker.storage.kit import batch
+from tests.kits.broker.storage import batch
 from tests.partitions.sim.settings_kit import BROKER, SETTLE_US, TOPIC, succeed
 
 

@@ -13,7 +13,7 @@ from partitions.testing import SimCluster, SimConsumer
 from raftlog.disk.peer_rounds import PeerRound, write_rounds
 from raftlog.errors import DiskFailed
 from raftlog.testing.disk import VirtualDisk
-from tests.partitions.kit import batch_of
+from tests.kits.sim.clusters import batch_of
 
 TOPIC = "orders"
 

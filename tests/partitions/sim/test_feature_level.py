@@ -9,9 +9,9 @@ from partitions.clients.kafka import ClientError
 from partitions.protocol.errors import ErrorCode
 from partitions.testing import SimCluster
 from partitions.testing.client import SimClient
-from tests.metadata.cluster.samples import FORMER_FEATURES
-from tests.partitions.sim.reassignment_kit import settled
-from tests.partitions.sim.test_compaction import write
+from tests.kits.metadata.samples import FORMER_FEATURES
+from tests.kits.sim.reassignments import settled
+from tests.partitions.sim.keyed_records import write
 
 TOPIC = "words"
 REFUSALS = (ErrorCode.INVALID_UPDATE_VERSION, ErrorCode.UNSUPPORTED_VERSION)

@@ -3,7 +3,7 @@
 import pytest
 
 from partitions.testing import SimCluster
-from tests.partitions.kit import batch_of
+from tests.kits.sim.clusters import batch_of
 
 TOPIC = "wide"
 PARTITIONS = 60

@@ -8,7 +8,7 @@ import pytest
 from partitions.testing import SimCluster
 from raftlog.engine.network import first_vote
 from raftlog.host.mesh import DIAL_BACKOFF_MAX_S
-from tests.partitions.sim.stories import US, assert_catches, wait, within
+from tests.kits.sim.stories import US, assert_catches, wait, within
 
 WAIT_S = first_vote.WAIT_US / US
 FOREVER_US = 3600 * US

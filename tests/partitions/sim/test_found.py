@@ -19,7 +19,7 @@ from raftlog.types import (
     ReplicaId,
     SnapshotMeta,
 )
-from tests.partitions.kit import batch_of
+from tests.kits.sim.clusters import batch_of
 
 CONFIG = LogConfig()
 CREATION = SnapshotMeta(ZERO_POSITION, Configuration((ReplicaId(1, b"a" * 16),)))

@@ -1,52 +1,24 @@
 """Disks that are full for a while: a topic is created meanwhile, and brokers serve again."""
 
 import errno
-from collections.abc import Callable
-from unittest.mock import patch
 
 import pytest
 
-from metadata.cluster.quorum.disk_reports import KnownDisks
 from partitions.broker.assembly.operations import facts_of
 from partitions.testing import SimCluster
-from partitions.testing.broker import SimBroker
 from partitions.testing.client import SimClient
-from tests.partitions.kit import batch_of
-from tests.soak import first
-
-MIB = 1024 * 1024
-SECOND_US = 1_000_000
-SETTINGS = {"log.dirs.free.bytes.min": str(4 * MIB)}
-unknown_disks = patch.object(KnownDisks, "update", lambda self, disks: None)
-"""The controller has not heard of a full disk yet, so it still places partitions there."""
-
-
-def started(seed: int, nodes: int = 3) -> tuple[SimCluster, SimClient]:
-    cluster = SimCluster(seed, nodes, settings=SETTINGS)
-    for broker in cluster.brokers.values():
-        broker.disk.capacity_bytes = 64 * MIB
-    cluster.start()
-    client = cluster.client()
-
-    async def story() -> None:
-        await client.create_topic("old", 3, nodes)
-        # What the write-ahead log takes ahead of time is taken from then on.
-        while not all(b.broker.engine.wal.statistics().spares for b in cluster.running()):
-            await cluster.sleep(SECOND_US // 10)
-
-    cluster.run(story())
-    return cluster, client
-
-
-def leave(broker: SimBroker, free: int) -> None:
-    broker.disk.capacity_bytes = broker.disk.root.used_bytes() + free
-
-
-def make_space(cluster: SimCluster) -> None:
-    for broker in cluster.brokers.values():
-        broker.disk.capacity_bytes = 64 * MIB
-        if not broker.running:  # its service manager has tried it all the time
-            broker.start()
+from tests.kits.sim.clusters import batch_of
+from tests.kits.soak import first
+from tests.partitions.sim.full_disks import (
+    MIB,
+    SECOND_US,
+    SETTINGS,
+    leave,
+    make_space,
+    refuse,
+    started,
+    unknown_disks,
+)
 
 
 async def written(client: SimClient, topic: str, partitions: int) -> None:
@@ -109,19 +81,6 @@ def test_a_broker_without_space_for_partitions_says_so_and_lives() -> None:
     broker.start()
     assert cluster.run(client.list_offsets("new", 2)) == 1
     assert not any("gone" in name for name in broker.disk.listdir("partitions"))
-
-
-def refuse(broker: SimBroker, code: int) -> Callable[[], None]:
-    """New files cannot be opened, until the function returned is called."""
-    really = broker.disk.open
-
-    def refused(path: str, *, create: bool = False) -> object:
-        if create and not broker.disk.exists(path):
-            raise OSError(code, "test")
-        return really(path, create=create)
-
-    broker.disk.open = refused  # type: ignore[assignment, method-assign]
-    return lambda: setattr(broker.disk, "open", really)
 
 
 @pytest.mark.parametrize("code", [errno.EMFILE, errno.ENOSPC, errno.EDQUOT])

@@ -7,8 +7,8 @@ import pytest
 from partitions.broker.ops import raft_metrics
 from partitions.testing import SimCluster
 from raftlog.core import send_budget
-from tests.partitions.kit import batch_of
-from tests.partitions.sim.reassignment_kit import STEP_US, TOPIC, read, settled
+from tests.kits.sim.clusters import batch_of
+from tests.kits.sim.reassignments import STEP_US, TOPIC, read, settled
 
 
 async def create_led_by_broker_1(cluster, client):

@@ -31,7 +31,7 @@ from partitions.protocol.records.imported import SPAN_MAX
 from partitions.testing import SimCluster
 from partitions.testing.copies import check_loops
 from raftlog.testing.reactor import EPOCH_MS
-from tests.partitions.broker.api.requests import fetch
+from tests.kits.broker.requests import fetch
 
 WAIT_MS = 500
 LARGE = 5000

@@ -8,8 +8,8 @@ from collections import Counter
 import pytest
 
 from partitions.testing import SimCluster
-from tests.partitions.kit import batch_of
-from tests.partitions.sim.test_transactions import ONE_PARTITION, batch
+from tests.kits.sim.clusters import batch_of
+from tests.partitions.sim.transactions import ONE_PARTITION, batch
 
 REQUESTS = 100
 BROKERS = (

@@ -1,9 +1,9 @@
 """Brokers whose checkpoints are slower than their producer."""
 
 from partitions.protocol.health_causes import HealthCause
-from tests.partitions.kit import batch_of
-from tests.partitions.sim.stories import US, within
-from tests.partitions.sim.test_draining import leaders, started
+from tests.kits.sim.clusters import batch_of
+from tests.kits.sim.stories import US, within
+from tests.partitions.sim.draining import leaders, started
 
 
 def test_they_keep_the_bound_and_their_leaders_and_say_so():

@@ -10,7 +10,7 @@ from jepsen.simulated.swarm.histories import CloneScript, RestoreDraw, RestoreSc
 from metadata.cluster.feature_levels import TIMELINES
 from metadata.cluster.quorum import controller
 from partitions.broker.recover import examine
-from partitions.broker.recover.restoring import plan_restore, restore
+from partitions.broker.recover.restoring import plan_restore
 from partitions.clients.kafka import pending_operations
 from partitions.clients.tools.admin import brokers, cluster_description, log_dirs
 from partitions.protocol import wire
@@ -35,11 +35,11 @@ from raftlog.errors import Misconfigured
 from raftlog.messages import AppendReply
 from raftlog.testing.disk import PowerCut
 from raftlog.types import TERM_JUMP, ReplicaId
+from tests.kits.sim.stories import assert_catches, wait, within
+from tests.kits.soak import first
 from tests.levels import ROOT
-from tests.partitions.sim.stories import assert_catches, wait, within
-from tests.soak import first
+from tests.partitions.sim.disk_snapshots import WAL_SEGMENT_BYTES, prepare, put_back, snapshots_of
 
-WAL_SEGMENT_BYTES = 1 << 20
 PROCEDURE = "quorate cluster recover --restored-as"
 
 
@@ -59,28 +59,6 @@ def write(cluster, value, topic="t"):
 
 def read(cluster, topic="t"):
     return [bytes(each.value) for each in cluster.run(visible(cluster.client(), topic))]
-
-
-def snapshots_of(cluster, *nodes, frozen=True):
-    wait(cluster, 0.5)
-    return {node: cluster.brokers[node].disk.copy(Random(node), frozen=frozen) for node in nodes}
-
-
-def put_back(cluster, snapshots):
-    for node, disk in snapshots.items():
-        if cluster.brokers[node].running:
-            cluster.brokers[node].kill()
-        cluster.brokers[node].find_disk(disk)
-    cluster.world.rewind()
-
-
-def prepare(cluster, name="drill", nodes=(1, 2, 3)):
-    for node in nodes:
-        disk = cluster.brokers[node].disk
-        plan = plan_restore(examine(disk, WAL_SEGMENT_BYTES), name)
-        restore(disk, plan, 0, part_bytes=WAL_SEGMENT_BYTES, random=Random(node))
-        disk.kill()
-    return plan
 
 
 def start(cluster, *nodes, seconds=3):

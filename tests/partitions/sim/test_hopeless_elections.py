@@ -1,9 +1,9 @@
 """Elections that cannot be won do not delay the others, and are held when they can be."""
 
 from raftlog.engine import campaigns
-from tests.partitions.kit import batch_of
-from tests.partitions.sim.stories import US, assert_catches, wait, within
-from tests.partitions.sim.test_draining import leaders, started
+from tests.kits.sim.clusters import batch_of
+from tests.kits.sim.stories import US, assert_catches, wait, within
+from tests.partitions.sim.draining import leaders, started
 
 
 def test_a_frozen_broker_leaves_partitions_with_two_replicas_without_a_majority(monkeypatch):

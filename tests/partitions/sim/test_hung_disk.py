@@ -8,10 +8,10 @@ from partitions.broker.assembly.operations import facts_of
 from partitions.broker.ops.health import readiness
 from partitions.clients.kafka import ClientError
 from partitions.protocol.health_causes import HealthCause
-from tests.partitions.kit import batch_of
-from tests.partitions.sim.reassignment_kit import TOPIC
-from tests.partitions.sim.stories import US, assert_catches, wait, with_partition, within
-from tests.partitions.sim.test_draining import leaders, leads, started
+from tests.kits.sim.clusters import batch_of
+from tests.kits.sim.reassignments import TOPIC
+from tests.kits.sim.stories import US, assert_catches, wait, with_partition, within
+from tests.partitions.sim.draining import leaders, leads, started
 
 
 def is_ready(broker):

@@ -15,10 +15,9 @@ from raftlog.engine.network.refusals import PeerRefusal
 from raftlog.errors import CorruptLog
 from raftlog.testing.disk import VirtualDisk
 from raftlog.wal import Wal
-from tests.partitions.broker.storage.kit import batch
-from tests.partitions.sim.stories import assert_catches
-
-US = 1_000_000
+from tests.kits.broker.storage import batch
+from tests.kits.sim.stories import assert_catches
+from tests.partitions.sim.restarts import US, restart_on, wait
 
 
 def with_topic(seed: int = 1, settings=None):
@@ -33,10 +32,6 @@ def with_topic(seed: int = 1, settings=None):
     return cluster, client, cluster.brokers[idle]
 
 
-def wait(cluster, delay_us):
-    cluster.run(until(cluster, lambda: False, delay_us))
-
-
 def acknowledge_one_more(cluster, client, broker):
     """Returns in the very pass in which the leader gets this broker's acknowledgement."""
     node = cluster.replicas("t", 0)[cluster.leader("t", 0).node].group_handle.node
@@ -44,13 +39,6 @@ def acknowledge_one_more(cluster, client, broker):
     cluster.spawn(client.produce("t", 0, batch(-1, -1)))
     limit_us = cluster.reactor.now_us() + US
     assert cluster.reactor.run_until(lambda: progress.match > before, limit_us=limit_us)
-
-
-def restart_on(cluster, broker, copy):
-    broker.kill()
-    broker.find_disk(copy)
-    broker.start()
-    wait(cluster, 3 * US)
 
 
 def assert_is_lost(cluster, broker):

@@ -25,16 +25,15 @@ from partitions.clients.kafka.groups.share_consumer import ACCEPT, ShareConsumer
 from partitions.clients.kafka.imports import SOURCE, Filled, ImportPiece
 from partitions.protocol import wire
 from partitions.protocol.records import Record, build_batch, imported, iter_records, split_batches
-from partitions.testing import SimCluster
 from partitions.testing.copies import check_copies, settle
 from raftlog.testing.reactor import EPOCH_MS
-from tests.partitions.clients.tools.admin.test_tiering import SETTINGS, allow_only
-from tests.soak import first
-from tests.waiting import run_until
+from tests.kits.soak import first
+from tests.kits.waiting import run_until
+from tests.partitions.clients.tools.admin.tiered_topics import allow_only
+from tests.partitions.sim.tiered_cluster import started
 
 PLACE = TopicPartition("t", 0)
 SECOND_US = 1_000_000
-OFTEN = {"log.retention.check.interval.ms": "300", "log.cleaner.backoff.ms": "300"}
 FOREIGN = {"producer_id": 0, "producer_epoch": 5, "base_sequence": 77, "transactional": True}
 KINDS = {
     "plain": {},
@@ -50,15 +49,6 @@ def record(offset, time=EPOCH_MS):
 def batch(*numbers, time=EPOCH_MS):
     records = [record(number, time) for number in numbers]
     return bytes(build_batch(records, base_timestamp=time, base_offset=numbers[0], **FOREIGN))
-
-
-def started(seed=1, nodes=1, own=None, settings=None):
-    cluster = SimCluster(seed, nodes, settings=SETTINGS | OFTEN | (settings or {}))
-    cluster.start()
-    client = cluster.client()
-    own = {SOURCE: "a test", "segment.bytes": "1024", **(own or {})}
-    cluster.run(client.create_topic("t", 1, nodes, own))
-    return cluster, client
 
 
 def fill(cluster, client, *piece):

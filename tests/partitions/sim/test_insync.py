@@ -17,8 +17,8 @@ from partitions.testing import SimBroker, SimClient, SimCluster
 from raftlog.engine.transfer_backoff import TransferBackoff
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.types import ReplicaId, Role
-from tests.partitions.kit import batch_of
-from tests.partitions.sim.test_full_disk import MIB, SECOND_US, leave, make_space, started
+from tests.kits.sim.clusters import batch_of
+from tests.partitions.sim.full_disks import MIB, SECOND_US, leave, make_space, started
 
 TOPIC = "strict"
 

@@ -12,7 +12,7 @@ from partitions.protocol import wire
 from partitions.testing import SimCluster
 from partitions.testing.network import US
 from raftlog.engine.network import links
-from tests.partitions.broker.storage.kit import batch
+from tests.kits.broker.storage import batch
 
 LAG_US = 4 * US
 

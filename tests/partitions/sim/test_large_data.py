@@ -12,21 +12,19 @@ from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from raftlog.engine.pacing import log_reads
 from raftlog.testing.disk import PowerCut
-from tests.partitions.broker.storage.kit import batch
-from tests.partitions.sim.test_compacted_followers import (
+from tests.kits.broker.storage import batch
+from tests.kits.soak import first
+from tests.kits.waiting import run_until
+from tests.partitions.sim.compacted_replicas import (
     caught_up,
     compact_on,
+    one_away,
     records,
+    run,
     started,
     write,
 )
 from tests.partitions.sim.topic_kit import SECOND_US, SMALL, TOPIC, leader_of
-from tests.soak import first
-from tests.waiting import run_until
-
-
-def run(cluster: SimCluster, seconds: float) -> None:
-    cluster.reactor.run_until(cluster.reactor.now_us() + int(seconds * SECOND_US))
 
 
 def replica_of(cluster: SimCluster, broker: SimBroker):
@@ -50,15 +48,6 @@ def segments(broker: SimBroker) -> list[str]:
     return [
         f"{p}/{name}" for p in paths for name in broker.disk.listdir(p) if name.endswith(".log")
     ]
-
-
-def one_away(seed: int = 1):
-    cluster, client = started(seed, 5)
-    leader = leader_of(cluster)
-    away = next(broker for broker in cluster.running() if broker is not leader)
-    away.kill()
-    cluster.run(write(client, 5, 30))
-    return cluster, client, leader, away
 
 
 # --- reads

@@ -8,7 +8,7 @@ from partitions.protocol.errors import ErrorCode
 from partitions.testing import SimClient, SimCluster
 from partitions.testing.leader_visibility import check_healed
 from partitions.testing.network import address_of
-from tests.partitions.kit import batch_of
+from tests.kits.sim.clusters import batch_of
 
 TOPIC = "words"
 PARTITIONS = 5

@@ -20,8 +20,8 @@ from raftlog.engine import Engine
 from raftlog.engine.network import frames
 from raftlog.testing.disk import VirtualDisk, VirtualFile
 from raftlog.types import METADATA_GROUP
-from tests.interruptions import files_of
-from tests.partitions.kit import batch_of
+from tests.kits.interruptions import files_of
+from tests.kits.sim.clusters import batch_of
 
 BETWEEN_SNAPSHOTS = "metadata.log.max.record.bytes.between.snapshots"
 

@@ -5,7 +5,7 @@ import pytest
 from partitions.testing.cluster import SimCluster
 from raftlog.errors import CorruptLog
 from raftlog.testing.disk import PowerCut
-from tests.soak import first
+from tests.kits.soak import first
 
 CALLS_OF_MARK = 7
 """Of the disk, to make the marker of a used log durable, and the first group commit's number."""

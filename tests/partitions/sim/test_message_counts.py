@@ -13,7 +13,7 @@ from raftlog.engine import Engine
 from raftlog.engine.network import frames
 from raftlog.testing.network import PERFECT
 from raftlog.types import METADATA_GROUP, ReplicaId
-from tests.partitions.sim.test_transactions import batch
+from tests.partitions.sim.transactions import batch
 
 TOPIC, PARTITIONS = "words", 3
 RESTS_US = 1_000_000

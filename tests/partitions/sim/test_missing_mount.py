@@ -7,8 +7,8 @@ from partitions.testing import SimCluster
 from partitions.testing.network import US
 from raftlog.errors import Inaccessible
 from raftlog.testing.reactor import steady_disk
-from tests.partitions.kit import batch_of
-from tests.partitions.sim.stories import assert_catches, wait
+from tests.kits.sim.clusters import batch_of
+from tests.kits.sim.stories import assert_catches, wait
 
 
 @pytest.mark.parametrize("disk_is", ["mounted later", "lost"])

@@ -2,11 +2,11 @@
 
 import pytest
 
-from tests.partitions.kit import batch_of
-from tests.partitions.sim.reassignment_kit import TOPIC, settled
-from tests.partitions.sim.stories import US, assert_catches, wait, with_partition, within
-from tests.partitions.sim.test_full_disk import SETTINGS
-from tests.partitions.sim.test_store_voters import followed, move_votes, started
+from tests.kits.sim.clusters import batch_of
+from tests.kits.sim.reassignments import TOPIC, settled
+from tests.kits.sim.stories import US, assert_catches, wait, with_partition, within
+from tests.partitions.sim.full_disks import SETTINGS
+from tests.partitions.sim.store_voters import followed, move_votes, started
 
 THROTTLE = {"leader.replication.throttled.rate": "20000", "raft.max.append.bytes": "50000"}
 

@@ -5,8 +5,8 @@ import pytest
 from jepsen.mutants import MUTANTS
 from jepsen.mutants.trials import SIMULATED, Trial
 from jepsen.simulated import run_seed
+from tests.kits.soak import first
 from tests.partitions.sim.first_seeds import FIRST_SEEDS, PROPERTY
-from tests.soak import first
 
 SEEDS = range(1, 31)
 """If a third of all seeds reveal a bug, these miss it after one change in 190,000."""

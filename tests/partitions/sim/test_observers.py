@@ -3,7 +3,8 @@
 from partitions.testing import SimCluster
 from partitions.testing.client import SimClient
 from raftlog.types import METADATA_GROUP
-from tests.partitions.kit import batch_of
+from tests.kits.sim.clusters import batch_of
+from tests.partitions.sim.voters import caught_up
 
 PARTITIONS = 6
 SECOND_US = 1_000_000
@@ -12,19 +13,6 @@ SECOND_US = 1_000_000
 async def fill(client: SimClient, topic: str, value: bytes) -> list[int]:
     """One record more in every partition; their offsets."""
     return [await client.produce(topic, part, batch_of(value)) for part in range(PARTITIONS)]
-
-
-async def caught_up(cluster: SimCluster) -> None:
-    """Until all running brokers have the same image and know one controller."""
-
-    def agree() -> bool:
-        running = [broker.broker for broker in cluster.running()]
-        views = [(b.metadata.applied, b.control.access.node()) for b in running]
-        alive = [broker.node for broker in cluster.running()]
-        return views[0][1] in alive and all(view == views[0] for view in views)
-
-    while not agree():
-        await cluster.sleep(10_000)
 
 
 def test_observers_do_not_vote_and_serve_like_the_others() -> None:

@@ -16,7 +16,8 @@ from partitions.testing.copies import check_copies, settle
 from raftlog.disk.segments import RaftSegment
 from raftlog.errors import CorruptLog
 from raftlog.types import METADATA_GROUP
-from tests.partitions.broker.recover import kit
+from tests.kits.broker import recovery
+from tests.kits.soak import first
 from tests.partitions.sim.topic_kit import (
     BATCHES,
     SCRUBBING,
@@ -30,7 +31,6 @@ from tests.partitions.sim.topic_kit import (
     segments,
     started,
 )
-from tests.soak import first
 
 
 async def everything(cluster: SimCluster, count: int = BATCHES) -> None:
@@ -342,19 +342,26 @@ def test_with_all_copies_damaged_one_is_salvaged_and_the_others_never_return() -
     for broker in (forced, *others):
         broker.crash()
         flip(broker)
-    here = kit.look(forced.disk)
-    copies = kit.named(here, f"{TOPIC}:0")
-    salvages = recover.plan_salvages(forced.disk, copies, recover.Bucket(), kit.WAL_SEGMENT_BYTES)
-    survivors = [kit.look(broker.disk).properties.replica for broker in others]
-    plan = recover.plan(
-        here.properties, copies, survivors, accept_worse=False, digits=kit.DIGITS, salvages=salvages
+    here = recovery.look(forced.disk)
+    copies = recovery.named(here, f"{TOPIC}:0")
+    salvages = recover.plan_salvages(
+        forced.disk, copies, recover.Bucket(), recovery.WAL_SEGMENT_BYTES
     )
-    kit.force(forced.disk, plan)
+    survivors = [recovery.look(broker.disk).properties.replica for broker in others]
+    plan = recover.plan(
+        here.properties,
+        copies,
+        survivors,
+        accept_worse=False,
+        digits=recovery.DIGITS,
+        salvages=salvages,
+    )
+    recovery.force(forced.disk, plan)
     report = recover.RecoveryReport(plan.properties, here.copies, (copies[0].group,))
     for broker in others:
-        wanted = recover.plan_follow(kit.look(broker.disk), report)
+        wanted = recover.plan_follow(recovery.look(broker.disk), report)
         recover.follow(
-            broker.disk, wanted, report, 0, part_bytes=kit.WAL_SEGMENT_BYTES, random=Random(1)
+            broker.disk, wanted, report, 0, part_bytes=recovery.WAL_SEGMENT_BYTES, random=Random(1)
         )
         flip(broker)  # whole again, and a majority of the former voters
     for broker in (forced, *others):

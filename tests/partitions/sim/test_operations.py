@@ -2,33 +2,19 @@
 
 import pytest
 
-from partitions.broker.assembly.operations import facts_of, sources_of
+from partitions.broker.assembly.operations import facts_of
 from partitions.broker.ops import groups, partition_metrics
-from partitions.broker.ops.collector import prepare, scrape
+from partitions.broker.ops.collector import scrape
 from partitions.broker.ops.exported_metrics import METRICS
 from partitions.broker.ops.health import readiness
-from partitions.broker.ops.requests import RequestCounters
-from partitions.broker.ops.sources import ConnectionStatistics, Sources
 from partitions.broker.replicas import watermark_calls
 from partitions.clients.kafka import ANY, CoordinatorDestination, TopicPartition, offsets
 from partitions.protocol import wire
 from partitions.protocol.internal_topics import CONSUMER_OFFSETS
-from partitions.testing import SimCluster
-from partitions.testing.broker import SimBroker
 from partitions.testing.copies import settle
-from tests.partitions.broker.ops.strict import Family, parse
-from tests.partitions.kit import batch_of
+from tests.kits.sim.clusters import batch_of
+from tests.kits.sim.scraping import scraped, sources, told
 from tests.partitions.sim.topic_kit import BATCHES, SECOND_US, TOPIC, leader_of, started
-
-NOBODY = ConnectionStatistics(*len(ConnectionStatistics._fields) * [0])
-
-
-def sources(broker: SimBroker) -> Sources:
-    return sources_of(broker.broker, RequestCounters(), lambda: NOBODY)
-
-
-def told(broker: SimBroker) -> dict[str, Family]:
-    return parse(b"".join(scrape(sources(broker), openmetrics=False)).decode())
 
 
 def test_every_metric_is_told_and_figures_are_those_of_the_log() -> None:
@@ -164,15 +150,6 @@ def test_groups_are_told_by_their_coordinator_with_members_offsets_and_lag(
     assert families["quorate_metrics_rows_left_out"].value(of="groups") == 1
     assert families["quorate_group_lag_records"].value() == BATCHES - 10
     assert families["quorate_groups"].value() == 1
-
-
-def scraped(cluster: SimCluster, broker: SimBroker) -> dict[str, Family]:
-    """As the admin port does it: other brokers are asked first."""
-    answered: list[bool] = []
-    list(prepare(sources(broker), lambda: answered.append(True)))
-    cluster.reactor.run_until(cluster.reactor.now_us() + watermark_calls.ASK_US + 1)
-    assert answered == [True]
-    return told(broker)
 
 
 def test_each_added_partition_of_a_share_group_has_one_series_of_lag() -> None:

@@ -3,8 +3,8 @@
 import pytest
 
 from partitions.testing import SimCluster
-from tests.partitions.kit import batch_of
-from tests.partitions.sim.reassignment_kit import STEP_US, TOPIC, read, settled
+from tests.kits.sim.clusters import batch_of
+from tests.kits.sim.reassignments import STEP_US, TOPIC, read, settled
 
 
 @pytest.mark.parametrize(

@@ -16,13 +16,13 @@ from partitions.testing.network import address_of
 from raftlog.core import members_of
 from raftlog.engine import snapshot_transfer
 from raftlog.types import ReplicaId
-from tests.partitions.kit import batch_of
-from tests.partitions.protocol.wire.bodies import classes_of
-from tests.partitions.sim.reassignment_kit import STEP_US, TOPIC, read, settled
-from tests.partitions.sim.test_compacted_followers import compact_on, write
-from tests.partitions.sim.test_draining import drain
+from tests.kits.broker.bodies import classes_of
+from tests.kits.sim.clusters import batch_of
+from tests.kits.sim.reassignments import STEP_US, TOPIC, read, settled
+from tests.kits.waiting import sleep_until
+from tests.partitions.sim.compacted_replicas import compact_on, write
+from tests.partitions.sim.draining import drain
 from tests.partitions.sim.topic_kit import SMALL
-from tests.waiting import sleep_until
 
 SECOND_US = 1_000_000
 

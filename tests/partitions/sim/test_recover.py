@@ -1,7 +1,6 @@
 """A lost majority: one copy goes on by force, the lost ones stay out, and that can be seen."""
 
 from collections.abc import Callable
-from random import Random
 from types import SimpleNamespace
 
 import pytest
@@ -13,17 +12,15 @@ from partitions.testing import SimBroker, SimClient, SimCluster
 from partitions.testing.consumer import SimConsumer
 from raftlog.disk import forced_recovery
 from raftlog.errors import Misconfigured
-from raftlog.testing.disk import VirtualDisk
 from raftlog.testing.disk_nodes import Inode
 from raftlog.types import METADATA_GROUP
 from raftlog.wal.wal import Wal
-from tests.partitions.kit import batch_of
+from tests.kits.sim.clusters import batch_of
+from tests.partitions.sim.forced_recovery import DIGITS, WAL_SEGMENT_BYTES, force_all
 
 TOPIC = "words"
 PARTITIONS = 2
 SETTLED = 20
-DIGITS = bytes(range(8))
-WAL_SEGMENT_BYTES = 1024 * 1024
 
 
 def numbered(number: int) -> bytes:
@@ -94,14 +91,6 @@ class Disaster:
     def recover(self) -> RecoveryReport:
         """Force everything on broker 3, and let its power fail right after that."""
         return force_all(self.survivor.disk)
-
-
-def force_all(disk: VirtualDisk) -> RecoveryReport:
-    here = recover.examine(disk, WAL_SEGMENT_BYTES)
-    plan = recover.plan(here.properties, here.copies, (), accept_worse=False, digits=DIGITS)
-    recover.force(disk, plan, 0, part_bytes=WAL_SEGMENT_BYTES, random=Random(1))
-    disk.crash()
-    return RecoveryReport(plan.properties, here.copies, tuple([copy.group for copy in here.copies]))
 
 
 async def serves_alone(disaster: Disaster) -> None:

@@ -12,7 +12,7 @@ from partitions.protocol.records.validation import write_crc
 from partitions.testing import SimCluster, SimConsumer
 from partitions.testing.client import ProducerIdentity
 from partitions.testing.transactions import TransactionalProducer
-from tests.partitions.sim.test_transactions import TOPIC, batch
+from tests.partitions.sim.transactions import TOPIC, batch
 
 TIMEOUT_MS = 2_000
 Story = Callable[[SimCluster, TransactionalProducer], Awaitable[None]]

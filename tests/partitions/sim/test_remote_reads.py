@@ -21,9 +21,9 @@ from partitions.testing.broker import CLUSTER_ID
 from partitions.testing.copies import check_copies, settle
 from partitions.testing.network import US
 from partitions.testing.object_store import Fate
-from tests.partitions.broker.api.requests import fetch
-from tests.partitions.broker.storage.kit import batch
-from tests.partitions.sim.test_share_groups import insist
+from tests.kits.broker.requests import fetch
+from tests.kits.broker.storage import batch
+from tests.partitions.sim.share_groups import insist
 
 SETTINGS = {ENABLE: "true", "remote.log.copy.disable": "true", "segment.bytes": "20000"}
 

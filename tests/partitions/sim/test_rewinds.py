@@ -28,8 +28,8 @@ from partitions.testing import SimCluster
 from partitions.testing.consumer import SimConsumer
 from partitions.testing.logs import quiet_logs
 from partitions.testing.transactions import SimCommitter
-from tests.partitions.kit import batch_of
-from tests.partitions.sim.stories import wait, within
+from tests.kits.sim.clusters import batch_of
+from tests.kits.sim.stories import wait, within
 
 pytestmark = pytest.mark.sim
 PLACE = TopicPartition("t", 0)

@@ -12,7 +12,7 @@ from partitions.protocol.schemas import records
 from partitions.protocol.schemas.records import SchemaValue
 from partitions.testing import SimCluster
 from partitions.testing.logs import quiet_logs
-from tests.partitions.clients.registry.kit import SECOND_US, TOPIC, Instance, mirror, started
+from tests.kits.clients.registry import SECOND_US, TOPIC, Instance, mirror, started
 
 pytestmark = pytest.mark.sim
 VALUES = {"confluent.value.schema.validation": "true"}

@@ -12,7 +12,7 @@ from partitions.broker.storage.tables.pages import salvage
 from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
 from tests.partitions.sim.settings_kit import BROKER, succeed
-from tests.partitions.sim.test_times import wait
+from tests.partitions.sim.waiting import wait
 
 RATE = "log.scrub.bytes.per.second"
 BATCHES, BATCH_BYTES = 60, 20_000

@@ -21,7 +21,7 @@ from partitions.clients.kafka.groups.share_consumer import (
 )
 from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
-from tests.partitions.sim.test_share_groups import group_in
+from tests.partitions.sim.share_groups import group_in
 
 BACKOFF_S = 4.0
 PLACE = TopicPartition("jobs", 0)

@@ -5,9 +5,7 @@ from typing import Any
 
 import pytest
 
-from jepsen.clients.client import AsyncClient, Failed
-from jepsen.clients.members import WorkloadGroup
-from jepsen.simulated.client import PARTITION_OF_KEY, PARTITIONS, TOPIC
+from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.system import SimSystem
 from metadata.cluster.quorum import position
 from partitions.clients.kafka import ClientError, CoordinatorDestination
@@ -16,18 +14,7 @@ from partitions.protocol import wire
 from partitions.protocol.internal_topics import SHARE_GROUP_STATE
 from partitions.testing import SimCluster
 from partitions.testing.copies import settle
-
-
-async def insist(cluster: SimCluster, client: AsyncClient, f: str, value: Any) -> Any:
-    while True:
-        try:
-            return await client.invoke(f, value)
-        except Failed:
-            await cluster.sleep(50_000)
-
-
-def group_in(cluster: SimCluster) -> WorkloadGroup:
-    return WorkloadGroup("other", cluster.network(), cluster.bootstrap, PARTITION_OF_KEY)
+from tests.partitions.sim.share_groups import group_in, insist
 
 
 async def ask(cluster: SimCluster, body: Any) -> Any:

@@ -12,8 +12,8 @@ from partitions.protocol.internal_topics import CONSUMER_OFFSETS
 from partitions.protocol.records import iter_records, split_batches
 from partitions.testing import SimCluster
 from raftlog.testing import reactor
-from tests.partitions.kit import batch_of
-from tests.soak import first
+from tests.kits.sim.clusters import batch_of
+from tests.kits.soak import first
 
 DAY_MS = 86_400_000
 SETTINGS = {"offsets.topic.num.partitions": "1", "offsets.retention.check.interval.ms": "500"}

@@ -9,8 +9,8 @@ import pytest
 from metadata.cluster.codec import encode_entry
 from metadata.cluster.records import ConfigResourceType, ConfigSet
 from partitions.testing import SimCluster
-from tests.partitions.broker.replicas.test_returning import denied
-from tests.partitions.broker.storage.kit import batch
+from tests.kits.broker.storage import batch
+from tests.partitions.broker.replicas.returning import denied
 from tests.partitions.sim.settings_kit import BROKER, TOPIC, succeed
 
 pytestmark = pytest.mark.sim

@@ -6,9 +6,9 @@ import pytest
 
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
-from tests import soak
-from tests.partitions.kit import batch_of
-from tests.raftlog.busy_process import BusyProcess
+from tests.kits import soak
+from tests.kits.raftlog.busy_process import BusyProcess
+from tests.kits.sim.clusters import batch_of
 
 PARTITIONS = 300
 FRAME_US = 4_000

@@ -1,14 +1,12 @@
 """The embedded store on the brokers' own engine and disks, beside partitions."""
 
 from random import Random
-from typing import Any
 
 import pytest
 
 from metadata.cluster.quorum.groups import STORE_GROUP
-from metadata.store.errors import Compacted, NoSpace, StoreError
-from metadata.store.member import StoreMember
-from metadata.store.operations import Delete, Grant, Operation, Put
+from metadata.store.errors import Compacted, NoSpace
+from metadata.store.operations import Delete, Grant, Put
 from metadata.store.snapshots import GAP
 from metadata.store.state.untrusted import restored
 from metadata.store.values import StoreLimits
@@ -18,38 +16,9 @@ from partitions.testing import SimCluster
 from raftlog.disk.forced_recovery import TERM_JUMP
 from raftlog.disk.properties import read_properties
 from raftlog.types import HardState
-from tests.partitions.sim.test_operations import told
-from tests.partitions.sim.test_recover import WAL_SEGMENT_BYTES, force_all
-
-SETTINGS = {"store.listener": "127.0.0.1:7"}
-
-
-def member(cluster: SimCluster, node: int) -> StoreMember:
-    found = cluster.brokers[node].broker.store
-    assert found is not None
-    return found
-
-
-async def write(cluster: SimCluster, node: int, operation: Operation) -> int:
-    answers: list[int] = []
-
-    def answered(result: Any = None, error: StoreError | None = None) -> None:
-        assert error is None, error
-        answers.append(result[0])
-
-    member(cluster, node).write(operation, answered)
-    while not answers:
-        await cluster.sleep(1_000)
-    return answers[0]
-
-
-async def value(cluster: SimCluster, node: int, key: bytes) -> bytes | None:
-    told: list[bool] = []
-    member(cluster, node).reads.confirm(lambda: told.append(True))
-    while not told:
-        await cluster.sleep(1_000)
-    row = member(cluster, node).machine.keys.get(key)
-    return None if row is None else row[1]
+from tests.kits.sim.scraping import told
+from tests.kits.sim.store import SETTINGS, member, value, write
+from tests.partitions.sim.forced_recovery import WAL_SEGMENT_BYTES, force_all
 
 
 def test_what_was_written_survives_a_power_cut_and_a_forced_recovery() -> None:

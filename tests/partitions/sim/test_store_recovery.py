@@ -12,15 +12,10 @@ from partitions.broker import recover
 from partitions.broker.recover.store import copy_of_store, saved_parts
 from partitions.testing import SimCluster
 from raftlog.disk.forced_recovery import TERM_JUMP
-from tests.interruptions import Recovery, interrupt_everywhere
-from tests.partitions.broker.recover.kit import DIGITS, WAL_SEGMENT_BYTES, look, write_to
-from tests.partitions.sim.test_store import value, write
-from tests.partitions.sim.test_store_voters import (  # noqa: F401
-    earlier_release,
-    followed,
-    move_votes,
-    started,
-)
+from tests.kits.broker.recovery import DIGITS, WAL_SEGMENT_BYTES, look, write_to
+from tests.kits.interruptions import Recovery, interrupt_everywhere
+from tests.kits.sim.store import value, write
+from tests.partitions.sim.store_voters import earlier_release, followed, move_votes, started  # noqa: F401
 
 
 def force(disk) -> recover.Forced:

@@ -6,8 +6,8 @@ from jepsen.simulated import store
 from metadata.store.errors import NoSpace
 from metadata.store.operations import Delete, Put
 from partitions.testing import SimCluster
-from tests.partitions.sim.stories import assert_catches, wait, within
-from tests.partitions.sim.test_full_disk import MIB, SETTINGS, leave
+from tests.kits.sim.stories import assert_catches, wait, within
+from tests.partitions.sim.full_disks import MIB, SETTINGS, leave
 
 RESERVE = 4 * MIB
 

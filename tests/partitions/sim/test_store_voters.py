@@ -6,50 +6,19 @@ from random import Random
 import pytest
 
 from jepsen.simulated.store import SETTINGS, follows, use_store
-from metadata.cluster.decisions import brokers as deciding
 from metadata.cluster.quorum import controller
 from metadata.cluster.quorum.groups import STORE_GROUP
 from metadata.store.operations import Put
-from partitions.broker.assembly import store, store_members
+from partitions.broker.assembly import store
 from partitions.clients.kafka import ClientError
 from partitions.protocol.errors import ErrorCode
 from partitions.testing import SimCluster
 from partitions.testing.cluster import Stuck
-from tests.partitions.sim.test_store import member, value, write
-from tests.partitions.sim.test_voters import until_voters
-from tests.soak import first
+from tests.kits.sim.store import member, value, write
+from tests.kits.soak import first
+from tests.partitions.sim.store_voters import earlier_release, followed, move_votes, started
 
-NEVER = 1_000
-"""A feature level."""
-
-
-async def followed(cluster: SimCluster, *nodes: int) -> None:
-    await until_voters(cluster, *nodes)
-    while not follows(cluster):
-        await cluster.sleep(10_000)
-
-
-async def move_votes(cluster: SimCluster, *changes: int) -> None:
-    """A negative number takes a vote."""
-    await cluster.all_alive()
-    for change in changes:
-        await cluster.client().change_voter(cluster.brokers[abs(change)].replica, vote=change > 0)
-
-
-def started(seed: int, listeners=(1, 2, 3, 4, 5), **settings: str) -> SimCluster:
-    cluster = SimCluster(seed, 5, voters=(1, 2, 3), settings=settings)
-    for node in listeners:
-        cluster.brokers[node].settings |= SETTINGS
-    cluster.start()
-    return cluster
-
-
-@pytest.fixture
-def earlier_release(monkeypatch):
-    """The cluster has no record of the store's initial voters, and the store does not follow."""
-    monkeypatch.setattr(deciding, "STORE_MEMBERS", NEVER)
-    monkeypatch.setattr(store_members, "STORE_MEMBERS", NEVER)
-    return monkeypatch
+__all__ = ["earlier_release"]
 
 
 @pytest.mark.parametrize("listeners", [(3,), (1, 2, 3, 4, 5)])

@@ -13,10 +13,10 @@ from partitions.broker.storage.states import expiry
 from partitions.protocol.records import Record, build_batch, parse_header, split_batches
 from partitions.testing import SimCluster
 from partitions.testing.timestamps import Timestamps
+from tests.kits.soak import first
 from tests.partitions.sim.settings_kit import TOPIC, succeed
-from tests.soak import first
+from tests.partitions.sim.waiting import SECOND_US, wait
 
-SECOND_US = 1_000_000
 SETTINGS = {"log.retention.check.interval.ms": "500", "producer.id.expiration.ms": "20000"}
 
 
@@ -37,13 +37,6 @@ def batch(cluster, habit, producer=-1, count=2, key=b"k", age_ms=0):
         **(identity if producer >= 0 else {}),
     )
     return habit.finish(made)
-
-
-def wait(cluster, seconds):
-    async def sleep():
-        await cluster.sleep(int(seconds * SECOND_US))
-
-    cluster.run(sleep())
 
 
 def replicas(cluster):

@@ -15,32 +15,16 @@ from partitions.broker.coordinators.transactions.markers import MarkerWriter
 from partitions.clients.kafka import ClientError
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.internal_topics import TRANSACTION_STATE
-from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster, SimConsumer
 from partitions.testing.reading import visible
-from partitions.testing.transactions import SimCommitter, TransactionalProducer
+from partitions.testing.transactions import SimCommitter
 from raftlog.engine.transfer_backoff import TransferBackoff
 from raftlog.testing.network import PERFECT
+from tests.partitions.sim.transactions import ONE_PARTITION, TOPIC, batch
 
-TOPIC = "words"
 LATE_US = 3_000_000
 """Longer than clients wait for a response."""
 NOT_LEADER = ErrorCode.NOT_LEADER_OR_FOLLOWER
-ONE_PARTITION = {"transaction.state.log.num.partitions": "1"}
-
-
-def batch(producer: TransactionalProducer, value: bytes, sequence: int) -> bytes:
-    """One record, as part of the producer's transaction."""
-    return bytes(
-        build_batch(
-            [Record(value=value)],
-            base_timestamp=1,
-            producer_id=producer.identity.producer_id,
-            producer_epoch=producer.identity.epoch,
-            base_sequence=sequence,
-            transactional=True,
-        )
-    )
 
 
 class World:

@@ -8,32 +8,11 @@ from metadata.cluster.quorum.controller_operations import REMOVE_BROKER
 from partitions.broker.api import ControllerReply
 from partitions.protocol.errors import ErrorCode
 from partitions.testing import SimCluster
-from raftlog.types import METADATA_GROUP, Configuration
-from tests.metadata.cluster.samples import FORMER_FEATURES
-from tests.partitions.kit import batch_of
-from tests.soak import first
-
-
-def members(cluster: SimCluster) -> Configuration | None:
-    """The configuration that all running brokers have; None while they differ."""
-    found = {
-        broker.broker.engine.groups[METADATA_GROUP].node.configuration
-        for broker in cluster.running()
-    }
-    return found.pop() if len(found) == 1 else None
-
-
-async def until_voters(cluster: SimCluster, *nodes: int) -> None:
-    def reached() -> bool:
-        present = members(cluster)
-        return (
-            present is not None
-            and not present.outgoing
-            and {voter.node for voter in present.voters} == {*nodes}
-        )
-
-    while not reached():
-        await cluster.sleep(10_000)
+from raftlog.types import Configuration
+from tests.kits.metadata.samples import FORMER_FEATURES
+from tests.kits.sim.clusters import batch_of
+from tests.kits.soak import first
+from tests.partitions.sim.voters import members, until_voters
 
 
 def test_a_quorum_of_one_grows_to_three_and_five_and_loses_its_initial_voter() -> None:

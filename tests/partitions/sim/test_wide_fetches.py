@@ -7,7 +7,7 @@ from partitions.clients.kafka import ANY, Client, TopicPartition, records, topic
 from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
 from raftlog.testing.network import PERFECT
-from tests.partitions.broker.api.requests import fetch
+from tests.kits.broker.requests import fetch
 
 pytestmark = pytest.mark.sim
 PARTITIONS, RECORDS, WRITERS = 300, 200, 4

@@ -3,7 +3,7 @@
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import check_copies, settle
 from raftlog.disk.properties import read_properties, write_properties
-from tests.partitions.kit import batch_of
+from tests.kits.sim.clusters import batch_of
 
 SECOND_US = 1_000_000
 

@@ -6,7 +6,7 @@ from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.client import SimClient
 from partitions.testing.network import address_of
-from tests.partitions.kit import batch_of
+from tests.kits.sim.clusters import batch_of
 
 TOPIC = "words"
 SECOND_US = 1_000_000

@@ -4,9 +4,9 @@ import pytest
 
 from raftlog.messages import VoteReply, VoteRequest
 from raftlog.types import Role
+from tests.raftlog.core.sleeping import HOUR, asleep
 
 from .harness import MS, TIMING, voters
-from .test_sleep import HOUR, asleep
 
 
 def test_a_lost_leader_is_replaced_at_once_by_the_first_in_line() -> None:

@@ -15,9 +15,9 @@ from raftlog.ready import Ready
 from raftlog.testing import VirtualService
 from raftlog.testing.memory import MemoryLog
 from raftlog.types import Configuration, Entry, EntryKind, LogPosition, Role, SnapshotMeta
+from tests.raftlog.core.cold_logs import Cold
 
 from .harness import GROUP, MS, Host, follower, voters
-from .test_paused_reads import Cold
 from .values import chain, rid
 
 ALL = Configuration((rid("A"), rid("B"), rid("C")))

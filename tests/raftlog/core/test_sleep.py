@@ -2,25 +2,10 @@
 
 from raftlog.messages import Heartbeat, HeartbeatReply, VoteRequest
 from raftlog.types import Configuration, EntryKind, Role
+from tests.raftlog.core.sleeping import HOUR, asleep
 
-from .harness import MS, TIMING, World, voters
+from .harness import TIMING, World, voters
 from .values import rid
-
-HOUR = 3600 * 1000 * MS
-
-
-def asleep() -> World:
-    """A leads; B and C have everything, know it, and are covered."""
-    world = voters()
-    world.elect("A")
-    world.propose("A", b"x")
-    world.settle()
-    world.advance(TIMING.heartbeat_us)
-    for name in "BC":
-        assert world["A"].coverable(rid(name))
-        world["A"].cover(rid(name), True)
-        world[name].set_covered(True, world.now)
-    return world
 
 
 def test_everybody_sleeps() -> None:

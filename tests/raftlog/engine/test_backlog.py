@@ -4,7 +4,7 @@ import gc
 
 from raftlog.disk.segment_log import TAIL_BYTES
 from raftlog.types import Entry, EntryKind
-from tests.own_process import in_own_process
+from tests.kits.own_process import in_own_process
 from tests.raftlog.engine.rig import TIMING, Rig
 
 ENTRY_BYTES = 64 * 1024

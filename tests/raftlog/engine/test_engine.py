@@ -6,9 +6,9 @@ import pytest
 
 from raftlog.engine import Outcome
 from raftlog.types import EntryKind
+from tests.kits.soak import first
 from tests.raftlog.engine.kit import Writer, everywhere
 from tests.raftlog.engine.rig import Node, Rig
-from tests.soak import first
 
 
 def test_acknowledged_writes_are_on_every_replica() -> None:

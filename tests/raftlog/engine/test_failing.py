@@ -12,8 +12,8 @@ from raftlog.engine import MachineReplica, Outcome
 from raftlog.engine.callbacks import GuardedReactor
 from raftlog.errors import DiskFailed, Interrupted, NotLeader
 from raftlog.types import EntryKind
+from tests.kits.raftlog.signals import raise_in_handler
 from tests.raftlog.engine.rig import Node, Rig
-from tests.raftlog.signals import raise_in_handler
 
 ERRORS = [OSError(errno.ENOSPC, "No space left on device"), RuntimeError("nobody foresaw this")]
 

@@ -15,6 +15,7 @@ from raftlog.wal.state import WalSegment
 from raftlog.wal.wal import Wal
 from tests.raftlog.engine.kit import Writer
 from tests.raftlog.engine.rig import Node, Rig
+from tests.raftlog.engine.rolling import roll
 
 PATCH = pytest.MonkeyPatch
 
@@ -172,14 +173,6 @@ def test_it_stays_offline_after_a_restart(how: str) -> None:
         writer.wait()
     assert 1 not in leader.engine.groups
     complete(rig, writers[0], leader)
-
-
-def roll(rig: Rig, writer: Writer, node: Node, rolls: int) -> None:
-    """Write until the node's write-ahead log has moved on by so many segments."""
-    goal = node.engine.wal.statistics().rolls + rolls
-    while node.engine.wal.statistics().rolls < goal:
-        writer.write(20)
-        rig.run(0.05)
 
 
 def recycling(rig: Rig) -> tuple[Node, HardState, int]:

@@ -8,8 +8,8 @@ from raftlog.core import Timing
 from raftlog.errors import NotLeader
 from raftlog.testing.reactor import VirtualProcess
 from raftlog.types import EntryKind
-from tests.raftlog.busy_process import BusyProcess
-from tests.soak import first
+from tests.kits.raftlog.busy_process import BusyProcess
+from tests.kits.soak import first
 
 from .rig import Node, Rig
 

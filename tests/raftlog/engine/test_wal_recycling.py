@@ -12,7 +12,7 @@ from raftlog.types import Buffer, EntryKind
 from raftlog.wal.wal import Wal
 from tests.raftlog.engine.kit import Writer
 from tests.raftlog.engine.rig import Rig
-from tests.raftlog.engine.test_offline import roll
+from tests.raftlog.engine.rolling import roll
 
 WAL_SEGMENT_BYTES = 1 << 16
 

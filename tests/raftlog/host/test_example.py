@@ -4,8 +4,8 @@ from pathlib import Path
 
 from raftlog import free_ports
 from raftlog.host import format_quorum
-from tests.live.example import EXAMPLES, PATIENCE_S, Example, ended
-from tests.live.waiting import wait_for
+from tests.kits.live.example import EXAMPLES, PATIENCE_S, Example, ended
+from tests.kits.live.waiting import wait_for
 
 COUNTER = "counter.py"
 LINES_BELOW = 60

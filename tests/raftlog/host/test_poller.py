@@ -15,7 +15,7 @@ import trio.testing
 from raftlog.host import Stream, TrioReactor, direct_wait, poller
 from raftlog.host.loop_watch import LoopWatch
 from raftlog.host.stream import Consume
-from tests.waiting import until
+from tests.kits.waiting import until
 
 SENT = [b"aaa", b"bbb", b"ccc"]
 needs_epoll = pytest.mark.skipif(not hasattr(select, "epoll"), reason="sharing needs epoll")

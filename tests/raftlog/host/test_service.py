@@ -30,7 +30,7 @@ from raftlog import (
 from raftlog.disk import OsFileSystem, Voter, read_properties
 from raftlog.disk.fs import OsFile
 from raftlog.host import RaftHost, Replicated, format_directory, format_quorum
-from tests.waiting import until
+from tests.kits.waiting import until
 
 GROUP = 1
 PATIENCE_S = 30.0

@@ -4,7 +4,6 @@ import socket
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from struct import Struct
 
 import pytest
 import trio
@@ -12,40 +11,10 @@ import trio.testing
 
 from raftlog.host import stream as stream_module
 from raftlog.host.stream import RECEIVE_BYTES, Stream
-from tests.waiting import until
+from tests.kits.waiting import until
+from tests.raftlog.host.frames import Frames, frame
 
-_SIZE = Struct(">I")
 LIMIT = 64 * 1024 * 1024
-
-
-def frame(payload: bytes) -> bytes:
-    return _SIZE.pack(len(payload)) + payload
-
-
-class Frames:
-    """A `Consume` that collects length-prefixed frames, up to a budget before it pauses."""
-
-    def __init__(self) -> None:
-        self.got: list[bytes] = []
-        self.budget = 1 << 60
-        self.stream: Stream
-
-    def has(self, count: int) -> bool:
-        return len(self.got) == count
-
-    def consume(self, view: memoryview) -> tuple[int, int]:
-        at, end = 0, len(view)
-        while end - at >= 4:
-            if not self.budget:
-                self.stream.pause()
-                return at, 0
-            (size,) = _SIZE.unpack_from(view, at)
-            if end - at - 4 < size:
-                return at, size + 4
-            self.got.append(bytes(view[at + 4 : at + 4 + size]))
-            self.budget -= 1
-            at += 4 + size
-        return at, 0
 
 
 def pair() -> tuple[Frames, Stream, socket.socket]:

@@ -26,8 +26,8 @@ from raftlog.host.tls_session import (
     TlsSession,
 )
 from raftlog.host.tls_socket import HANDSHAKE_S, TlsSocket
-from tests.raftlog.host.test_stream import Frames, frame
-from tests.waiting import until
+from tests.kits.waiting import until
+from tests.raftlog.host.frames import Frames, frame
 
 AUTHORITY = trustme.CA()
 CERTIFICATE = AUTHORITY.issue_cert("broker.example")

@@ -22,9 +22,9 @@ from raftlog.testing.shrinking.schedule import (
 from raftlog.testing.shrinking.shrink import transcript
 from raftlog.testing.simulation.cluster import RaftSimulation
 from raftlog.testing.simulation.options import SimOptions
+from tests.kits.soak import first
 from tests.raftlog.sim.mutants import MUTANTS
 from tests.raftlog.sim.mutants.table import SCHEDULES
-from tests.soak import first
 
 KEPT = sorted(SCHEDULES.glob("*.txt"))
 """Shrunk failures and scripts; those named after a mutant were made with it, and tell what it

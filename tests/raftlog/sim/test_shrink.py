@@ -23,9 +23,9 @@ from raftlog.testing.shrinking.schedule import EventSchedule, parse
 from raftlog.testing.shrinking.shrink import RUNS_MAX, Shrunk, shrink
 from raftlog.testing.simulation.options import SimOptions
 from raftlog.testing.simulation.runner import FailedSeed, run_seed
+from tests.kits.soak import first
 from tests.raftlog.sim.mutants import MUTANTS
 from tests.raftlog.sim.mutants.table import under
-from tests.soak import first
 
 pytestmark = pytest.mark.sim
 

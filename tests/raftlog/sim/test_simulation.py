@@ -19,9 +19,9 @@ from raftlog.testing.simulation.cluster import RaftSimulation
 from raftlog.testing.simulation.options import SimOptions
 from raftlog.testing.simulation.probes import missing
 from raftlog.testing.simulation.runner import FailedSeed, Summary, run_many, run_seed
+from tests.kits.soak import first
 from tests.raftlog.sim.mutants import MUTANTS
 from tests.raftlog.sim.mutants.table import SCHEDULES
-from tests.soak import first
 
 ROOT = Path(__file__).resolve().parents[3]
 FOLLOWS_A_LEASE, FILLS_A_DISK = 145, 184

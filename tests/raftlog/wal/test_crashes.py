@@ -5,8 +5,8 @@ from random import Random
 import pytest
 
 from raftlog.testing.disk import PowerCut, VirtualDisk
+from tests.kits.soak import first
 from tests.raftlog.disk.driver import Driver
-from tests.soak import first
 
 STEPS = 45
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.browser import chromium
 from tests.cli.servers.console.kit import opened, running_dev
 from tests.cli.servers.web.kit import SECURE, started
+from tests.kits.browser import chromium
 
 
 @pytest.fixture

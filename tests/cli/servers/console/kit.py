@@ -35,8 +35,8 @@ from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
 from partitions.testing.world import node_of
 from tests.cli.servers.web.kit import PASSWORDS, Reply, call, logins_of
-from tests.live.cluster import Cluster, running
-from tests.partitions.sim.test_operations import sources
+from tests.kits.live.cluster import Cluster, running
+from tests.kits.sim.scraping import sources
 
 SMALL = {
     "offsets.topic.num.partitions": "1",

@@ -12,7 +12,7 @@ from partitions.clients.kafka import (
 from partitions.clients.kafka.groups.share_consumer import REJECT, ShareConsumer
 from partitions.protocol import wire
 from partitions.protocol.records import Record, build_batch
-from tests.cli.simulated_groups import encode_assignment
+from tests.kits.cli.simulated_groups import encode_assignment
 
 MARKUP = "<img src=x id=evil>\"'&amp;{{7*7}}</textarea></pre><script>evil=1</script>"
 QUEUE = {

@@ -17,12 +17,12 @@ from partitions.clients.kafka import Address, Client, TopicPartition, offsets, t
 from partitions.clients.kafka.sockets import Sockets, run
 from partitions.protocol.records import Record
 from raftlog import free_ports, launcher
-from tests.browser import ENTER
+from tests.cli.servers.console.dev_cluster import settings_of
 from tests.cli.servers.console.kit import running_dev
-from tests.cli.servers.console.process import PATIENCE_S, serving
 from tests.cli.servers.console.subjects import MARKUP, write
-from tests.cli.servers.console.test_browser import settings_of
-from tests.live.waiting import wait_for
+from tests.kits.browser import ENTER
+from tests.kits.cli.console_process import PATIENCE_S, serving
+from tests.kits.live.waiting import wait_for
 
 pytestmark = [
     pytest.mark.soak,

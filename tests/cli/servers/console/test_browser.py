@@ -10,28 +10,16 @@ from pathlib import Path
 
 import pytest
 
-from partitions.clients.kafka import Client, RetryPolicy, topics
-from partitions.clients.kafka.security import Security
-from partitions.clients.kafka.sockets import Sockets, run
-from partitions.clients.tools.client_settings.client_files import read_client_file
-from partitions.clients.tools.client_settings.security import parse
+from partitions.clients.kafka import topics
+from partitions.clients.kafka.sockets import run
 from partitions.clients.tools.security import users
 from raftlog import system
-from tests.browser import ENTER, PATIENCE_S, TAB
+from tests.cli.servers.console.dev_cluster import client_of, settings_of
 from tests.cli.servers.console.kit import produce, running_dev
+from tests.kits.browser import ENTER, PATIENCE_S, TAB
 
 pytestmark = [pytest.mark.soak, pytest.mark.live]
 LEADER = """return document.querySelector('[data-key="failover-0"]')?.dataset.leader"""
-
-
-def client_of(dev, user: str = "") -> closing[Client]:
-    security = parse(settings_of(dev, user), PATIENCE_S) if user else Security()
-    addresses = [broker.kafka for broker in dev.cluster.brokers.values()]
-    return closing(Client(Sockets("test", security), addresses, retry=RetryPolicy(PATIENCE_S)))
-
-
-def settings_of(dev, user: str) -> dict[str, str]:
-    return read_client_file(dev.ready["client_configs"][user]).settings
 
 
 def press(browser, command: str, broker: int | str) -> None:

@@ -12,8 +12,8 @@ from cli.dev.options import DevOptions
 from cli.dev.supervisor import Supervisor
 from cli.exits import ExitCode
 from partitions.clients.tools import extras
-from tests.cli.servers.console.process import get, serving
-from tests.live.waiting import wait_for
+from tests.kits.cli.console_process import get, serving
+from tests.kits.live.waiting import wait_for
 
 
 def test_without_the_extra_both_commands_say_what_is_missing(quorate, tmp_path, monkeypatch):

@@ -6,8 +6,8 @@ from partitions.clients.kafka import TopicPartition, configs, records, topics
 from partitions.clients.kafka.sockets import run
 from partitions.clients.tools.admin import delays
 from partitions.protocol.records import Record, build_batch
-from tests.browser import ENTER
-from tests.cli.servers.console.test_browser import client_of
+from tests.cli.servers.console.dev_cluster import client_of
+from tests.kits.browser import ENTER
 
 pytestmark = [pytest.mark.soak, pytest.mark.live]
 DELAY_TOPIC, VALIDATION = "delay.mails", "confluent.value.schema.validation"

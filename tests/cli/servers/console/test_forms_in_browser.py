@@ -13,10 +13,10 @@ from partitions.clients.kafka.sockets import Sockets, run
 from partitions.clients.tools.admin import delays
 from partitions.protocol.records import Record
 from raftlog import free_ports
-from tests.browser import ENTER, PATIENCE_S
-from tests.cli.servers.console.process import get, serving
 from tests.cli.servers.console.subjects import begin_transaction, write
-from tests.live.sasl_broker import sasl_broker
+from tests.kits.browser import ENTER, PATIENCE_S
+from tests.kits.cli.console_process import get, serving
+from tests.kits.live.sasl_broker import sasl_broker
 
 pytestmark = [pytest.mark.guard, pytest.mark.live]
 

@@ -3,33 +3,25 @@
 import json
 import subprocess
 import sys
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from urllib.request import urlopen
 
 import pytest
 
 import metadata.blocking
 from cli.servers.console.routes import url
-from partitions.clients.kafka import Address, Client, TopicPartition, offsets, records, topics
-from partitions.clients.kafka.sockets import Sockets, run
+from partitions.clients.kafka import TopicPartition, offsets, records, topics
+from partitions.clients.kafka.sockets import run
 from partitions.protocol.records import Codec, Record, build_batch
 from raftlog import free_ports
-from tests.browser import ENTER, TAB
+from tests.cli.servers.console.dev_cluster import OPEN, client
 from tests.cli.servers.console.subjects import MARKUP, begin_transaction, busy_queue, join, write
-from tests.live.sasl_broker import sasl_broker
+from tests.kits.browser import ENTER, TAB
+from tests.kits.live.sasl_broker import sasl_broker
+
+__all__ = ["client"]
 
 pytestmark = [pytest.mark.soak, pytest.mark.live]
-
-OPEN = "dialog[open]"
-
-
-@pytest.fixture
-def client(dev):
-    """Its client id is markup."""
-    addresses = [each.rpartition(":") for each in dev.ready["bootstrap"].split(",")]
-    bootstrap = [Address(host, int(port)) for host, _, port in addresses]
-    with closing(Client(Sockets(MARKUP), bootstrap, timeout_s=120)) as own:
-        yield own
 
 
 def rows(browser):

@@ -8,10 +8,10 @@ import pytest
 
 from partitions.clients.kafka.sockets import run
 from partitions.protocol.records import Record
-from tests.browser import ENTER
+from tests.cli.servers.console.dev_cluster import OPEN, client  # noqa: F401
 from tests.cli.servers.console.subjects import busy_queue, write
-from tests.cli.servers.console.test_pages_in_browser import OPEN, client  # noqa: F401
-from tests.partitions.clients.tools.admin.kit import dead_letter
+from tests.kits.browser import ENTER
+from tests.kits.clients.admin import dead_letter
 
 pytestmark = [pytest.mark.guard, pytest.mark.live]
 

@@ -15,8 +15,8 @@ from partitions.protocol.records import Record
 from tests.cli.servers.console.kit import done
 from tests.cli.servers.console.subjects import MARKUP, write
 from tests.cli.servers.web.kit import PASSWORDS
-from tests.partitions.clients.tools.registry_client.kit import PLACE, TEA, prepared
-from tests.partitions.clients.tools.tables import kit
+from tests.kits.clients import tables
+from tests.kits.clients.registry_client import PLACE, TEA, prepared
 
 
 @pytest.fixture
@@ -147,10 +147,12 @@ async def test_a_sent_record_has_the_named_type_or_that_of_the_newest(console, r
     async def sent(**fields):
         return (await console.post("/topics/t/records", value='{"n": 1}', **fields)).text
 
-    kit.publish(registry, [kit.record(name, n="int") for name in ("Out", "Out", "In")])
+    tables.publish(registry, [tables.record(name, n="int") for name in ("Out", "Out", "In")])
     registry.add("t-key", 8, '"string"')
-    headers = [("__key_schema_id", kit.framed(8, b""))]
-    await shown(console, registry, Record(key=b"\2k", value=kit.framed(1, b"\2"), headers=headers))
+    headers = [("__key_schema_id", tables.framed(8, b""))]
+    await shown(
+        console, registry, Record(key=b"\2k", value=tables.framed(1, b"\2"), headers=headers)
+    )
     assert "Avro schema 2, as Out." in await sent(key="k")
     assert (await console.get("/topics/t/records/0/1/key")).body == b"\2k"
     assert "Avro schema 3, as In." in await sent(value_type="In")

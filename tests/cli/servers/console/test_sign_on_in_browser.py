@@ -11,11 +11,11 @@ from confluent_kafka import admin
 
 from jepsen.systems.kafka_jars import MissingTool
 from raftlog import free_ports
-from tests.browser import PATIENCE_S, chromium
-from tests.cli.servers.console.process import serving
-from tests.interop import npm
-from tests.live.sasl_broker import sasl_broker
-from tests.live.waiting import wait_for
+from tests.kits.browser import PATIENCE_S, chromium
+from tests.kits.cli.console_process import serving
+from tests.kits.live.sasl_broker import sasl_broker
+from tests.kits.live.waiting import wait_for
+from tests.kits.programs import npm
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 

@@ -9,7 +9,7 @@ from partitions.protocol.records import Record
 from tests.cli.servers.console.kit import SMALL, done, opened, refused, values
 from tests.cli.servers.console.subjects import empty_queue, write
 from tests.cli.servers.web.kit import started
-from tests.partitions.clients.tools.admin.kit import dead_letter
+from tests.kits.clients.admin import dead_letter
 
 VALIDATION = "confluent.value.schema.validation"
 DELAYED = "/topics/mails/delayed"

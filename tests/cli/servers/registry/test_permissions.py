@@ -10,7 +10,7 @@ from cli.servers.web.logins import WebUser
 from partitions.clients.kafka import Address, Client
 from partitions.clients.kafka.trio_sockets import TrioSockets
 from partitions.protocol import wire
-from tests.partitions.clients.kafka.kit import PATIENCE_S
+from tests.kits.clients.kafka import PATIENCE_S
 
 VERSION = 8
 

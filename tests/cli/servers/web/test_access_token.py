@@ -16,7 +16,7 @@ from partitions.clients.tools.target import Target
 from raftlog.addresses import Address
 from tests.cli.servers.console.kit import opened
 from tests.cli.servers.web.kit import call, logins_of, started
-from tests.mutants import caught
+from tests.kits.mutants import caught
 
 pytestmark = pytest.mark.usefixtures("quiet")
 LISTENER = WebListener(Address("127.0.0.1", 0))

@@ -5,8 +5,8 @@ import pytest
 from jepsen.checkers.transactions import long_fork, registers
 from jepsen.checkers.transactions.isolation import MODELS
 from jepsen.checkers.transactions.registers import judge
+from tests.jepsen.checkers.transactions.serial_orders import _guessed, _serial
 from tests.jepsen.checkers.transactions.store import Store, written
-from tests.jepsen.checkers.transactions.test_list_append import _guessed, _serial
 
 
 def on_registers(history):

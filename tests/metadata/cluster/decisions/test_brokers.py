@@ -24,7 +24,7 @@ from metadata.cluster.decisions import (
 )
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.image import EMPTY_IMAGE, MetadataImage
-from tests.metadata.cluster.samples import CLUSTER, FEATURES, after, cluster, replica, uuid
+from tests.kits.metadata.samples import CLUSTER, FEATURES, after, cluster, replica, uuid
 
 TIMEOUT = 9_000_000
 

@@ -20,7 +20,7 @@ from metadata.cluster.image import MetadataImage
 from metadata.cluster.settings.effective import BrokerLayers, topic_entries
 from metadata.cluster.settings.internal_topics import INTERNAL_TOPICS
 from metadata.cluster.settings.kinds import INTERNAL
-from tests.metadata.cluster.samples import after, cluster, uuid
+from tests.kits.metadata.samples import after, cluster, uuid
 
 SET, DELETE = ConfigOperation.SET, ConfigOperation.DELETE
 APPEND, SUBTRACT = ConfigOperation.APPEND, ConfigOperation.SUBTRACT

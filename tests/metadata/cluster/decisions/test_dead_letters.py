@@ -7,7 +7,7 @@ from metadata.cluster.decisions import ConfigChange, ConfigOperation, alter_conf
 from metadata.cluster.errors import MetadataError
 from metadata.cluster.settings.consistency import DEAD_LETTERS as NAME
 from metadata.cluster.settings.groups.dead_letter_owner import COPIES, OWNER, DeadLetterOwner
-from tests.metadata.cluster.samples import after, cluster
+from tests.kits.metadata.samples import after, cluster
 
 GROUP = r.ConfigResource(r.ConfigResourceType.GROUP, "g")
 ANN, BOB, ADMINISTRATOR = "User:ann", "User:bob", ""

@@ -6,7 +6,7 @@ import pytest
 
 from metadata.cluster.decisions.default_replication import default_factor
 from metadata.cluster.settings import BrokerLayers
-from tests.metadata.cluster.samples import after, cluster, registered
+from tests.kits.metadata.samples import after, cluster, registered
 
 
 @pytest.mark.parametrize(

@@ -23,7 +23,7 @@ from metadata.cluster.records import (
 )
 from metadata.cluster.settings import BrokerLayers, topic_config
 from metadata.cluster.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
-from tests.metadata.cluster.samples import after, registered
+from tests.kits.metadata.samples import after, registered
 
 
 def created(image, name, configs=None, partitions=-1):

@@ -8,7 +8,7 @@ from metadata.cluster import records as r
 from metadata.cluster.decisions.lost_partitions import recreate_lost
 from metadata.cluster.errors import MetadataError
 from metadata.cluster.feature_levels import PENDING_OPERATIONS
-from tests.metadata.cluster.samples import after, cluster, registered, uuid
+from tests.kits.metadata.samples import after, cluster, registered, uuid
 
 
 def test_a_partition_without_terms_is_refused_with_a_reason_and_holds_up_no_other():

@@ -5,7 +5,7 @@ from metadata.cluster.decisions import NewTopic, TopicDefaults, create_topic, re
 from metadata.cluster.decisions.topics import require_readable
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.settings import BrokerLayers, broker_definition
-from tests.metadata.cluster.samples import after, cluster, uuid
+from tests.kits.metadata.samples import after, cluster, uuid
 
 THREE = {"min.replication.factor": "3"}
 

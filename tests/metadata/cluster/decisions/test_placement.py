@@ -9,7 +9,7 @@ from metadata.cluster.decisions import PlacementCandidate, place
 from metadata.cluster.decisions.placement import Replicas
 from metadata.cluster.errors import ErrorCode, MetadataError
 from raftlog.types import ReplicaId
-from tests.metadata.cluster.samples import replica
+from tests.kits.metadata.samples import replica
 
 
 def candidates(racks: Sequence[str | None]) -> list[PlacementCandidate]:

@@ -20,7 +20,7 @@ from metadata.cluster.settings import BrokerLayers, broker_definition, topic_con
 from metadata.cluster.settings.errors import InvalidConfig
 from metadata.cluster.settings.tiering import ENABLE, MOVED_FROM, RESTORE_FROM, RESTORE_OFFSETS, URL
 from metadata.cluster.settings.tiering.url import parse_url
-from tests.metadata.cluster.samples import after, cluster, uuid
+from tests.kits.metadata.samples import after, cluster, uuid
 
 TOPIC = r.ConfigResource(r.ConfigResourceType.TOPIC, "t")
 ALL = r.ConfigResource(r.ConfigResourceType.BROKER, "")

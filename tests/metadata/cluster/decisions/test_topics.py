@@ -27,7 +27,7 @@ from metadata.cluster.decisions import (
 from metadata.cluster.decisions.topics import PARTITIONS_PER_REQUEST_MAX
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.image import EMPTY_IMAGE, MetadataImage
-from tests.metadata.cluster.samples import after, cluster, registered, uuid
+from tests.kits.metadata.samples import after, cluster, registered, uuid
 
 DEFAULTS = TopicDefaults(partitions=3, replication_factor=2)
 SET, DELETE = ConfigOperation.SET, ConfigOperation.DELETE

@@ -8,7 +8,7 @@ from metadata.cluster.decisions import Decision, Pipeline, validation
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import LEVEL_MAX
 from metadata.cluster.image import decode_snapshot, encode_snapshot, snapshot
-from tests.metadata.cluster.samples import after, cluster, registered, replica, uuid
+from tests.kits.metadata.samples import after, cluster, registered, replica, uuid
 
 WIDE = "\U0001f600"
 """Four bytes."""

@@ -10,17 +10,10 @@ from metadata.cluster.decisions import (
     remove_voter,
 )
 from metadata.cluster.errors import ErrorCode, MetadataError
-from metadata.cluster.feature_levels import LEVEL_MAX
-from metadata.cluster.image import EMPTY_IMAGE, MetadataImage, apply_records
-from metadata.cluster.records import ClusterCreated, Record, VotersSet
-from tests.metadata.cluster.samples import registered, replica
-
-
-def image(*voters: int, brokers: int = 4) -> MetadataImage:
-    records: list[Record] = [ClusterCreated("c", LEVEL_MAX)]
-    records += [registered(node, node) for node in range(1, brokers + 1)]
-    records += [VotersSet(voters)] if voters else []
-    return apply_records(EMPTY_IMAGE, records, EMPTY_IMAGE.position)[0]
+from metadata.cluster.image import EMPTY_IMAGE, apply_records
+from metadata.cluster.records import ClusterCreated, VotersSet
+from tests.kits.metadata.samples import replica
+from tests.metadata.cluster.decisions.voters import image
 
 
 def test_the_first_voters_are_recorded_once() -> None:

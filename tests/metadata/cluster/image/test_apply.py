@@ -12,8 +12,8 @@ from metadata.cluster.image import (
     state_hash,
 )
 from raftlog.types import LogPosition
+from tests.kits.metadata.samples import CLUSTER, after, cluster, registered, replica, uuid
 from tests.metadata.cluster.histories import History, view_of
-from tests.metadata.cluster.samples import CLUSTER, after, cluster, registered, replica, uuid
 
 
 def entries(seed: int, count: int = 12) -> list[list[r.Record]]:

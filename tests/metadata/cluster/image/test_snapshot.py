@@ -19,8 +19,8 @@ from metadata.cluster.image import (
 from metadata.cluster.image.snapshot import MAGIC, snapshot_parts
 from metadata.cluster.machine import MetadataStateMachine
 from raftlog.types import LogPosition
+from tests.kits.metadata.samples import after, cluster, uuid
 from tests.metadata.cluster.histories import History, view_of
-from tests.metadata.cluster.samples import after, cluster, uuid
 
 
 @given(st.integers(0, 2**32))

@@ -17,7 +17,7 @@ from raftlog.types import (
     EntryKind,
     SnapshotMeta,
 )
-from tests.metadata.cluster.samples import CLUSTER, replica, uuid
+from tests.kits.metadata.samples import CLUSTER, replica, uuid
 
 Step = Sequence[r.Record] | None
 """The records of one entry; None: a new leader's no-op."""

@@ -4,7 +4,7 @@ import pytest
 
 from metadata.cluster.settings import InvalidSettings, load_settings
 from metadata.cluster.settings.client_certificates import ignored_requirements
-from tests.mutants import caught
+from tests.kits.mutants import caught
 
 ALL, OWN = "ssl.client.auth", "listener.name.a.ssl.client.auth"
 ADMIN = "listener.name.admin.ssl.client.auth"

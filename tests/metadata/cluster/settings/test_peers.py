@@ -4,7 +4,7 @@ import pytest
 
 from metadata.cluster.settings import consistency
 from metadata.cluster.settings.loading import InvalidSettings, load_settings
-from tests.mutants import caught
+from tests.kits.mutants import caught
 
 LEAST = {"node.id": "1", "log.dirs": "/data"}
 FILES = {"ssl.keystore.location": "own.pem", "ssl.truststore.location": "ca.pem"}

@@ -11,9 +11,9 @@ import grpc
 import pytest
 
 from metadata.store.etcd import messages as pb
-from tests.interop.etcd import release
-from tests.metadata.store import real_etcd as etcd
-from tests.metadata.store.etcd.test_against_etcd import PATIENCE_S, Server, store
+from tests.kits.programs import etcd_release
+from tests.kits.store import real_etcd as etcd
+from tests.metadata.store.etcd.servers import PATIENCE_S, Server, store
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 
@@ -55,7 +55,7 @@ class Both:
 @pytest.fixture
 def both(tmp_path) -> Iterator[Both]:
     with (
-        etcd.running(tmp_path, release.program()) as original,
+        etcd.running(tmp_path, etcd_release.program()) as original,
         store(tmp_path / "store") as port,
         closing(Server(original.port)) as theirs,
         closing(Server(port)) as ours,

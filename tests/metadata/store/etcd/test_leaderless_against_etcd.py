@@ -16,9 +16,9 @@ from metadata.store.etcd.client_urls import ClientUrls
 from metadata.store.etcd.services.backend import EtcdBackend
 from metadata.store.etcd.services.table import methods_of
 from raftlog import free_ports
-from tests.live.waiting import wait_for
-from tests.metadata.store import real_etcd as etcd
-from tests.metadata.store.virtual import VirtualStore
+from tests.kits.live.waiting import wait_for
+from tests.kits.store import real_etcd as etcd
+from tests.kits.store.virtual import VirtualStore
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 

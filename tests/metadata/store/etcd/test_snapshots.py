@@ -16,7 +16,7 @@ from metadata.store.host.snapshots import restore
 from metadata.store.snapshots import successor
 from metadata.store.state.keyspace import Keyspace
 from raftlog.errors import CannotSave, Misconfigured
-from tests.soak import SEEDS
+from tests.kits.soak import SEEDS
 
 DAMAGED = 200
 

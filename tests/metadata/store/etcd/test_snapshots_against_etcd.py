@@ -1,8 +1,6 @@
 """A store and a real etcd continue from each other's snapshots."""
 
 import json
-import os
-import subprocess
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -13,10 +11,11 @@ from metadata.store.etcd.snapshots import read, saved
 from metadata.store.operations import Compact, Delete, Grant, Operation, Put, Range, Txn
 from metadata.store.snapshots import GAP, successor
 from metadata.store.state.rows import LEASE, MODIFIED
-from tests.metadata.store import real_etcd as etcd
+from tests.kits.soak import DRAWN_SEED
+from tests.kits.store import real_etcd as etcd
+from tests.kits.store.etcd_commands import run
+from tests.metadata.store.beside_etcd import Ours
 from tests.metadata.store.histories import LEASES, TTL_S, Histories, dated
-from tests.metadata.store.test_against_etcd import Ours
-from tests.soak import DRAWN_SEED
 
 pytestmark = pytest.mark.soak
 
@@ -24,13 +23,6 @@ KEYS = 5_000
 LENGTH = 500
 SIZES = (0, 10, 100, 1_000, 4_000, 100_000)
 ALL = Range(b"\0", b"")
-
-
-def run(program: str, *arguments: object) -> str:
-    """The output of etcdctl or etcdutl."""
-    environment = {name: text for name, text in os.environ.items() if not name.startswith("ETCD")}
-    command = [str(etcd.PROGRAM.with_name(program)), *map(str, arguments)]
-    return subprocess.run(command, env=environment, check=True, capture_output=True).stdout.decode()
 
 
 def writes(random: Random) -> list[Operation]:

@@ -31,7 +31,7 @@ from metadata.syncobj import SyncObj, SyncObjConf, SyncObjException, replicated
 from raftlog import Timing, free_ports
 from raftlog.errors import NotLeader, OutcomeUnknown
 from raftlog.host import RaftHost, format_quorum
-from tests.raftlog.signals import LineInterrupter, TimeLimit
+from tests.kits.raftlog.signals import LineInterrupter, TimeLimit
 
 LIMITS = metadata.StoreLimits(quota_bytes=8 * 1024 * 1024)  # for small files
 WRITES_BEFORE = 5

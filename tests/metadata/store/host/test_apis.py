@@ -12,7 +12,7 @@ import trio
 import metadata
 from metadata import Closed, LeaseLost, aio, blocking
 from raftlog import free_ports
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 PATIENCE_S = 60
 

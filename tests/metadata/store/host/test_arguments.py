@@ -18,7 +18,7 @@ import metadata.blocking
 from metadata.syncobj import SyncObj, SyncObjConf
 from metadata.tooz import Driver
 from raftlog import free_ports
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 MISTAKES = (TypeError, ValueError, metadata.Refused, metadata.Misconfigured)
 NEVER = (object(), {"a": 1}, [object()], 1j)

@@ -4,8 +4,8 @@ import pytest
 import trio
 
 from metadata.store.host.calls import AwaitedCall, AwaitedCalls
-from tests.metadata.store.host import virtual
-from tests.metadata.store.virtual import VirtualStore
+from tests.kits.store import virtual_hosts
+from tests.kits.store.virtual import VirtualStore
 
 
 def test_each_call_has_its_own_time_out() -> None:
@@ -26,5 +26,5 @@ def test_each_call_has_its_own_time_out() -> None:
             for after_s in (0.2, 0.2, 0.7, 3):
                 nursery.start_soon(wait, after_s)
 
-    virtual.run(store, main)
+    virtual_hosts.run(store, main)
     assert waited_s == pytest.approx([1] * 4, abs=0.01)

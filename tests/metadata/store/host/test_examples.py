@@ -15,8 +15,8 @@ import pytest
 
 from metadata import blocking
 from raftlog import free_ports
-from tests.live.example import EXAMPLES, PATIENCE_S, Example, ended
-from tests.live.waiting import wait_for
+from tests.kits.live.example import EXAMPLES, PATIENCE_S, Example, ended
+from tests.kits.live.waiting import wait_for
 
 NUMBERS = (0, 1, 2)
 LINES_BELOW = 80

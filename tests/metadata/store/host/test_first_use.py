@@ -13,7 +13,7 @@ import metadata
 from metadata import aio, blocking
 from metadata.store.host.view_copies import ViewCopy
 from raftlog import free_ports
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 
 def addresses(count):

@@ -21,7 +21,7 @@ from raftlog import free_ports, system
 from raftlog.backoff import Backoff
 from raftlog.disk import fs
 from raftlog.errors import Misconfigured
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 PATIENCE_S = 60
 

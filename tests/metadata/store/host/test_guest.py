@@ -20,7 +20,7 @@ from raftlog import free_ports
 from raftlog.addresses import split
 from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.host import poller
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 PATIENCE_S = 60
 

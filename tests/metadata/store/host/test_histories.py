@@ -17,11 +17,11 @@ from metadata.store.host.store import Store
 from metadata.store.state.rows import VERSION
 from metadata.store.values import StoreLimits
 from metadata.store.watchers import Changes, StoreWatchers, Watcher
-from tests.metadata.store.host import virtual
+from tests.kits.soak import first
+from tests.kits.store import virtual_hosts
+from tests.kits.store.virtual import VirtualStore
 from tests.metadata.store.host.programs import HOLD_S, TTL_S, Programs
 from tests.metadata.store.judging import judge
-from tests.metadata.store.virtual import VirtualStore
-from tests.soak import first
 
 SEEDS = range(1, 1 + int(os.environ.get("STORE_SEEDS", "10")))
 SHOWS_ALL = 4
@@ -48,7 +48,7 @@ class Simulation:
 
     async def run(self, nursery: trio.Nursery) -> None:
         for number in self.store.members:
-            self.stores[number] = virtual.local(self.store, number, nursery)
+            self.stores[number] = virtual_hosts.local(self.store, number, nursery)
         with trio.move_on_after(DISTURBED_S):
             async with trio.open_nursery() as disturbed:
                 disturbed.start_soon(self.programs.run)
@@ -76,7 +76,7 @@ class Simulation:
 
     def start(self, number: int, nursery: trio.Nursery) -> None:
         self.store.start(number)
-        self.stores[number] = virtual.local(self.store, number, nursery)
+        self.stores[number] = virtual_hosts.local(self.store, number, nursery)
 
     def disturb(self, nursery: trio.Nursery) -> None:
         number = self.random.choice(list(self.store.members))
@@ -97,7 +97,7 @@ class Simulation:
 def test_seed(seed: int) -> None:
     """STORE_SEEDS=1000 runs more of them."""
     simulation = Simulation(seed)
-    virtual.run(simulation.store, simulation.run)
+    virtual_hosts.run(simulation.store, simulation.run)
     judge(simulation.programs.history)
     if simulation.limits.history_revisions == max(REVISIONS_KEPT):
         assert not any(each.compacted for each in simulation.programs.watching)

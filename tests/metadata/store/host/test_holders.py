@@ -6,15 +6,15 @@ from uuid import uuid4
 import pytest
 
 from jepsen.clients.client import Failed
-from jepsen.clients.lock_holders import APIS, EMBEDDABLE, PREFIX, connected, opened
+from jepsen.clients.lock_holders import EMBEDDABLE, PREFIX, connected, opened
 from jepsen.live.fixture_store import store_cluster
 from metadata import LeaseLost, Locked, blocking
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
+from tests.kits.store.ways_to_hold import WAYS
 
 pytestmark = pytest.mark.live
 
 PATIENCE_S = 60
-WAYS = [(api, "client") for api in APIS] + [(api, "member") for api in EMBEDDABLE]
 each_way = pytest.mark.parametrize(("api", "role"), WAYS)
 
 

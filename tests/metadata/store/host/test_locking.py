@@ -11,7 +11,7 @@ import trio
 from metadata.store.host.futures import SignalSafeFuture
 from metadata.store.host.locking import call_soon
 from metadata.store.host.views import View
-from tests.raftlog.signals import InterruptedLock, LineInterrupter, TimeLimit
+from tests.kits.raftlog.signals import InterruptedLock, LineInterrupter, TimeLimit
 
 PATIENCE_S = 30
 

@@ -14,11 +14,11 @@ import metadata.blocking
 from metadata.store.errors import InvalidRequest, LeaseLost, Locked
 from metadata.store.host.client import connect
 from metadata.store.values import StoreLimits
-from tests.metadata.store.host import virtual
+from tests.kits.store import virtual_hosts
+from tests.kits.store.virtual import VirtualStore
 from tests.metadata.store.host.holders import holders
 from tests.metadata.store.host.processes import OPEN, members
 from tests.metadata.store.judging import History, judge
-from tests.metadata.store.virtual import VirtualStore
 
 
 @pytest.mark.parametrize("wait", [0, 0.05])
@@ -133,7 +133,7 @@ def test_who_waits_at_a_member_that_was_away_gets_the_lock() -> None:
     others = [number for number in store.members if number != away]
 
     async def main(nursery: trio.Nursery) -> None:
-        waits, holds = (virtual.local(store, number, nursery) for number in (away, others[0]))
+        waits, holds = (virtual_hosts.local(store, number, nursery) for number in (away, others[0]))
         got = trio.Event()
 
         async def wait() -> None:
@@ -153,7 +153,7 @@ def test_who_waits_at_a_member_that_was_away_gets_the_lock() -> None:
         with trio.fail_after(10):
             await got.wait()
 
-    virtual.run(store, main)
+    virtual_hosts.run(store, main)
 
 
 @pytest.mark.live
@@ -185,7 +185,7 @@ def test_an_election_costs_a_healthy_member_no_lock(seed: int) -> None:
             async with own.lock(name, ttl=3):
                 await trio.sleep_forever()
 
-        own = virtual.local(store, others[0], nursery)
+        own = virtual_hosts.local(store, others[0], nursery)
         for number in range(20):
             nursery.start_soon(hold, f"job-{number}")
             await trio.sleep(0.05)
@@ -193,7 +193,7 @@ def test_an_election_costs_a_healthy_member_no_lock(seed: int) -> None:
         await trio.sleep(10)
         assert await own.count() == 20
 
-    virtual.run(store, main)
+    virtual_hosts.run(store, main)
 
 
 async def test_a_client_without_space_for_watches_reads_its_key(member: str, monkeypatch) -> None:
@@ -218,7 +218,7 @@ def test_a_lock_that_is_released_in_an_outage_is_free_soon_after_it(outage_s: in
     store.leader()
 
     async def main(nursery: trio.Nursery) -> None:
-        first, second = (virtual.local(store, number, nursery) for number in (1, 2))
+        first, second = (virtual_hosts.local(store, number, nursery) for number in (1, 2))
         async with first.lock("cron", ttl=30):
             store.service.network.partition([1], [2], [3])
             await trio.sleep(5)
@@ -231,4 +231,4 @@ def test_a_lock_that_is_released_in_an_outage_is_free_soon_after_it(outage_s: in
         await trio.sleep(1)
         assert not nursery.child_tasks
 
-    virtual.run(store, main)
+    virtual_hosts.run(store, main)

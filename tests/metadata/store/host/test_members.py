@@ -11,9 +11,9 @@ import trio
 from metadata.store.errors import Unavailable
 from metadata.store.host.client import connect
 from metadata.store.host.store import Store
+from tests.kits.soak import first
+from tests.kits.waiting import until
 from tests.metadata.store.host.processes import OPEN, PATIENCE_S, Members, members
-from tests.soak import first
-from tests.waiting import until
 
 pytestmark = pytest.mark.live
 

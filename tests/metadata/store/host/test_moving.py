@@ -9,8 +9,8 @@ from structlog.testing import capture_logs
 from metadata.store.errors import InvalidRequest, NotAMember
 from metadata.store.host.opening import open_store
 from raftlog.errors import Misconfigured
+from tests.kits.store.ports import free_ports
 from tests.metadata.store.host.processes import PATIENCE_S
-from tests.metadata.store.host.test_store import free_ports
 
 
 def addresses(count: int) -> list[str]:

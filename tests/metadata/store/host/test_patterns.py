@@ -11,8 +11,8 @@ from metadata.store.host import shared_leases
 from metadata.store.host.leases import Lease
 from metadata.store.host.member import LocalStore
 from metadata.store.operations import Delete, Put
-from tests.metadata.store.host import virtual
-from tests.metadata.store.virtual import VirtualStore
+from tests.kits.store import virtual_hosts
+from tests.kits.store.virtual import VirtualStore
 
 
 def on_a_follower(scenario):
@@ -24,9 +24,9 @@ def on_a_follower(scenario):
 
         async def main(nursery):
             with trio.fail_after(600):
-                await scenario(virtual.local(members, follower, nursery), nursery, members)
+                await scenario(virtual_hosts.local(members, follower, nursery), nursery, members)
 
-        virtual.run(members, main)
+        virtual_hosts.run(members, main)
 
     return test
 
@@ -145,7 +145,7 @@ async def test_a_member_that_is_cut_off_stops_leading_in_time(store, nursery, me
     ended, me = [], store.member.me.node
     held = await nursery.start(lead, store, "boss", await nursery.start(keep), ended)
     members.service.network.partition([me], [*members.members.keys() - {me}])
-    other = virtual.local(members, max(members.members.keys() - {me}), nursery)
+    other = virtual_hosts.local(members, max(members.members.keys() - {me}), nursery)
     await trio.sleep(2.9)
     assert not held.is_held
     async with other.elect("boss"):
@@ -241,7 +241,7 @@ async def test_the_loss_of_a_lease_cancels_a_loop_that_contends_again(store, nur
 
 @on_a_follower
 async def test_only_a_lease_that_this_store_keeps_is_shared(store, nursery, members):
-    async with virtual.local(members, 1, nursery).lease(60) as lease:
+    async with virtual_hosts.local(members, 1, nursery).lease(60) as lease:
         with pytest.raises(metadata.InvalidRequest, match="another"):
             store.lock("cron", lease=lease)
         with pytest.raises(TypeError, match=r"store\.lease"):

@@ -15,7 +15,7 @@ from metadata.store.host.opening import open_store
 from metadata.store.host.snapshots import DRAFT, restore
 from metadata.store.snapshots import GAP
 from raftlog.errors import Misconfigured
-from tests.metadata.store.host.test_store import free_ports
+from tests.kits.store.ports import free_ports
 
 
 @pytest.mark.parametrize("remote", [False, True])

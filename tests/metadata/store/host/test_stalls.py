@@ -11,10 +11,10 @@ from metadata.store.host import client as client_module
 from metadata.store.host.client import STALLED_S
 from metadata.store.host.stalls import MemberStall
 from metadata.store.values import put, version
-from tests.metadata.store.host.virtual import local, run
+from tests.kits.store.virtual import VirtualStore
+from tests.kits.store.virtual_hosts import local, run
 from tests.metadata.store.host.virtual_clients import CLIENTS, VirtualClients
 from tests.metadata.store.security.users import Secured
-from tests.metadata.store.virtual import VirtualStore
 
 LARGE = bytes(2000)
 

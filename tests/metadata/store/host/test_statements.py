@@ -12,8 +12,8 @@ import trio
 from metadata import aio, blocking
 from metadata.store.host import leases, threads
 from metadata.store.host.statements import Statement
-from tests.live.waiting import wait_for
-from tests.raftlog.signals import LineInterrupter, TimeLimit
+from tests.kits.live.waiting import wait_for
+from tests.kits.raftlog.signals import LineInterrupter, TimeLimit
 
 PATIENCE_S = 30
 TTL_S = 600

@@ -7,7 +7,7 @@ import os
 import socket
 import threading
 from collections.abc import Iterator
-from contextlib import AsyncExitStack, ExitStack
+from contextlib import AsyncExitStack
 from pathlib import Path
 
 import pytest
@@ -21,12 +21,7 @@ from metadata.store.host.opening import open_store
 from metadata.store.operations import Revoke
 from metadata.store.values import Event, get, put, value, version
 from raftlog.host import format_quorum
-
-
-def free_ports(count: int) -> list[int]:
-    with ExitStack() as stack:
-        servers = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-        return [stack.enter_context(server).getsockname()[1] for server in servers]
+from tests.kits.store.ports import free_ports
 
 
 @pytest.fixture

@@ -7,8 +7,8 @@ import pytest
 import trio
 
 from metadata import Closed, StoreLimits, aio, blocking, connect
-from tests.metadata.store.host import virtual
-from tests.metadata.store.virtual import VirtualStore
+from tests.kits.store import virtual_hosts
+from tests.kits.store.virtual import VirtualStore
 
 PATIENCE_S = 60
 
@@ -18,7 +18,7 @@ def test_a_view_reports_changes_and_staleness_and_nothing_else():
     store.leader()
 
     async def main(nursery):
-        reader, writer = (virtual.local(store, number, nursery) for number in (1, 2))
+        reader, writer = (virtual_hosts.local(store, number, nursery) for number in (1, 2))
         async with reader.view("c/") as view:
             changes = view.changes(timeout=8)
             assert await anext(changes) == view.revision
@@ -40,7 +40,7 @@ def test_a_view_reports_changes_and_staleness_and_nothing_else():
         with pytest.raises(Closed):
             await anext(changes)
 
-    virtual.run(store, main)
+    virtual_hosts.run(store, main)
 
 
 @pytest.mark.parametrize(
@@ -53,7 +53,7 @@ def test_leaders_are_followed_through_a_cut(writes, expected):
     store.leader()
 
     async def main(nursery):
-        reader, writer = (virtual.local(store, number, nursery) for number in (1, 2))
+        reader, writer = (virtual_hosts.local(store, number, nursery) for number in (1, 2))
         async with reader.observe("e", timeout=15) as leaders:
             assert await anext(leaders) is None
             store.service.network.partition([1], [2, 3])
@@ -74,7 +74,7 @@ def test_leaders_are_followed_through_a_cut(writes, expected):
                 with pytest.raises(TimeoutError):
                     await anext(leaders)
 
-    virtual.run(store, main)
+    virtual_hosts.run(store, main)
 
 
 @pytest.mark.guard

@@ -5,9 +5,9 @@ import trio
 
 from metadata import StoreLimits, blocking
 from raftlog import free_ports
-from tests.live.waiting import wait_for
-from tests.metadata.store.host import virtual
-from tests.metadata.store.virtual import VirtualStore
+from tests.kits.live.waiting import wait_for
+from tests.kits.store import virtual_hosts
+from tests.kits.store.virtual import VirtualStore
 
 
 @pytest.mark.parametrize("writes", [0, 60], ids=["kept", "compacted"])
@@ -17,7 +17,9 @@ def test_a_view_is_stale_during_a_cut_and_catches_up(writes):
     others = [number for number in store.members if number != away]
 
     async def main(nursery):
-        reader, writer = (virtual.local(store, number, nursery) for number in (away, others[0]))
+        reader, writer = (
+            virtual_hosts.local(store, number, nursery) for number in (away, others[0])
+        )
         await writer.put("c/old", "1")
         async with reader.view("c/", max_age=2) as view:
             for _ in range(10):
@@ -39,7 +41,7 @@ def test_a_view_is_stale_during_a_cut_and_catches_up(writes):
                     await trio.sleep(0.001)
             assert (view, view.error) == ({b"c/new": b"2"}, None)
 
-    virtual.run(store, main)
+    virtual_hosts.run(store, main)
 
 
 def test_a_clients_view_outlasts_a_restart_with_a_compaction(tmp_path, monkeypatch):

@@ -13,7 +13,7 @@ from metadata.store.service import StoreService
 from raftlog.errors import PeerFault
 from raftlog.testing.streams import StreamNetwork
 from raftlog.types import ReplicaId
-from tests.metadata.store.host.virtual import TIMEOUT_S
+from tests.kits.store.virtual_hosts import TIMEOUT_S
 
 CLIENTS = 100
 """The clients' address in the virtual network."""

@@ -12,10 +12,10 @@ from google.protobuf.json_format import MessageToDict
 
 import metadata.blocking
 from metadata.store.etcd import messages
-from tests.interop.etcd import release
-from tests.metadata.store import real_etcd as etcd
-from tests.metadata.store.etcd.test_snapshots_against_etcd import run
-from tests.metadata.store.security.test_tls import addresses
+from tests.kits.programs import etcd_release
+from tests.kits.store import real_etcd as etcd
+from tests.kits.store.etcd_commands import run
+from tests.metadata.store.security.addresses import addresses
 
 pytestmark = [pytest.mark.live, pytest.mark.soak]
 
@@ -73,7 +73,7 @@ def store(directory: Path) -> Iterator[Server]:
 
 @contextmanager
 def original(directory: Path) -> Iterator[tuple[Server, str]]:
-    with etcd.running(directory, release.program(), "--bcrypt-cost=4") as found:
+    with etcd.running(directory, etcd_release.program(), "--bcrypt-cost=4") as found:
         address = f"127.0.0.1:{found.port}"
         with closing(Server(address)) as server:
             yield server, address

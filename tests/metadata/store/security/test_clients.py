@@ -13,8 +13,8 @@ import pytest
 import metadata.blocking
 from cli.main import main
 from metadata import LoginFailed, LoginRequired, Permission, PermissionDenied, blocking
-from tests.metadata.store.security.certificates import Certificates
-from tests.metadata.store.security.test_tls import addresses
+from tests.kits.store.certificates import Certificates
+from tests.metadata.store.security.addresses import addresses
 
 pytestmark = pytest.mark.live
 

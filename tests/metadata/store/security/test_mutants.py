@@ -11,8 +11,17 @@ from metadata.store.etcd.services.backend import EtcdBackend
 from metadata.store.etcd.services.watches import WatchStream
 from metadata.store.state.machine import StoreMachine
 from metadata.store.state.sessions import SessionTable
-from tests.metadata.store.security import test_permissions as permissions
-from tests.metadata.store.security import test_services as services
+from tests.metadata.store.security.permission_checks import (
+    a_lease_is_used_only_by_who_may_write_its_keys,
+    a_session_belongs_to_its_user,
+    an_authentication_ends_with_its_password_or_its_user,
+    the_id_of_a_session_depends_on_what_its_client_has_drawn,
+)
+from tests.metadata.store.security.service_checks import (
+    a_member_that_is_behind_does_not_answer_without_authentication,
+    a_restart_does_not_bring_back_the_time_before_authentication,
+    watches_and_waits_end_with_the_permissions,
+)
 
 _limited, _open = KeyPermissions._limited, SessionTable.open
 
@@ -31,10 +40,10 @@ def anonymous_as_member(self: StoreMachine, actor: Any, *write: Any) -> Any:
 
 def restarted() -> None:
     with pytest.MonkeyPatch.context() as patch:
-        services.test_a_restart_does_not_bring_back_the_time_before_authentication(True, 1, patch)
+        a_restart_does_not_bring_back_the_time_before_authentication(True, 1, patch)
 
 
-BEHIND = services.test_a_member_that_is_behind_does_not_answer_without_authentication
+BEHIND = a_member_that_is_behind_does_not_answer_without_authentication
 MUTANTS: dict[str, tuple[type, str, Any, Callable[[], None]]] = {
     "a write is only checked by the member that got it": (
         StoreMachine,
@@ -58,31 +67,31 @@ MUTANTS: dict[str, tuple[type, str, Any, Callable[[], None]]] = {
         WatchStream,
         "_refusal",
         lambda *_: "",
-        services.test_watches_and_waits_end_with_the_permissions,
+        watches_and_waits_end_with_the_permissions,
     ),
     "an authentication outlives its password": (
         KeyPermissions,
         "_limited",
         without_generation,
-        permissions.test_an_authentication_ends_with_its_password_or_its_user,
+        an_authentication_ends_with_its_password_or_its_user,
     ),
     "a lease is anybody's": (
         KeyPermissions,
         "_check_lease",
         lambda *_: None,
-        permissions.test_a_lease_is_used_only_by_who_may_write_its_keys,
+        a_lease_is_used_only_by_who_may_write_its_keys,
     ),
     "a session is anybody's": (
         SessionTable,
         "check_owner",
         lambda *_: None,
-        permissions.test_a_session_belongs_to_its_user,
+        a_session_belongs_to_its_user,
     ),
     "ids of sessions are counted": (
         SessionTable,
         "open",
         lambda self, *_: _open(self, 0),
-        permissions.test_the_id_of_a_session_depends_on_what_its_client_has_drawn,
+        the_id_of_a_session_depends_on_what_its_client_has_drawn,
     ),
 }
 

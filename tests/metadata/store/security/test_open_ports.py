@@ -10,7 +10,7 @@ from metadata.store.host.protection import Protection
 from metadata.syncobj import SyncObj, SyncObjConf
 from raftlog import free_ports
 from raftlog.host import RaftHost, format_quorum
-from tests.mutants import caught
+from tests.kits.mutants import caught
 
 pytestmark = pytest.mark.live
 

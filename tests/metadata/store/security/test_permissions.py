@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from metadata.store import errors
 from metadata.store.auth import changes, table
-from metadata.store.auth.changes import MEMBER, Actor, AddToken, ChangeAuth, RequestUser
+from metadata.store.auth.changes import MEMBER, AddToken, ChangeAuth
 from metadata.store.auth.permissions import Ranges
 from metadata.store.errors import InvalidRequest, LoginRequired, PermissionDenied, SessionExpired
 from metadata.store.etcd import snapshots as etcd_files
@@ -20,7 +20,6 @@ from metadata.store.operations import (
     Compare,
     Delete,
     Grant,
-    OpenSession,
     Operation,
     Put,
     Range,
@@ -29,54 +28,26 @@ from metadata.store.operations import (
 )
 from metadata.store.snapshots import successor
 from metadata.store.state.leases import LeaseTable
-from metadata.store.state.machine import (
-    StoreMachine,
-    checked_write,
-    encode_entry,
-    encode_write,
-    with_actor,
-)
+from metadata.store.state.machine import StoreMachine, checked_write, encode_write, with_actor
 from metadata.store.state.rows import VERSION
-from raftlog.types import LogPosition
-from tests.metadata.store.security.users import ENABLE, account, revocation
+from tests.metadata.store.security.permission_checks import (
+    ALICE,
+    BOB,
+    ROOT,
+    Machine,
+    a_lease_is_used_only_by_who_may_write_its_keys,
+    a_session_belongs_to_its_user,
+    an_authentication_ends_with_its_password_or_its_user,
+    secured,
+    the_id_of_a_session_depends_on_what_its_client_has_drawn,
+)
+from tests.metadata.store.security.users import revocation
 
-ALICE, BOB, ROOT = RequestUser("alice"), RequestUser("bob"), RequestUser("root")
 KEYS = st.lists(st.sampled_from([b"\0", b"a", b"b"]), min_size=1, max_size=2).map(b"".join)
 RANGES = st.tuples(KEYS, st.none() | st.just(b"") | KEYS).filter(lambda r: not r[1] or r[0] < r[1])
 ALL_KEYS = [
     b"".join(each) for size in (1, 2, 3) for each in product([b"\0", b"a", b"b", b"c"], repeat=size)
 ]
-
-
-class Machine:
-    """Applies writes of one session, as any actor."""
-
-    def __init__(self, level: int = 2) -> None:
-        self.state, self.level, self._number = StoreMachine(), level, 0
-        self.session = self.write(0, 1, OpenSession(), None)
-
-    def write(self, session: int, number: int, operation: Operation, actor: Actor) -> Any:
-        answers: list[Any] = []
-        self.state.on_answer = lambda *given: answers.append(given[-1])
-        write = encode_write(session, number, 1, operation)
-        write = write if actor is None else with_actor(write, actor)
-        checked_write(write, forwarded=True)
-        self.state.apply(encode_entry([write], self.level), LogPosition(1, 1, 0))
-        ((_, error, value),) = answers
-        if error:
-            raise errors.decode(error)
-        return value
-
-    def do(self, actor: Actor, *operations: Operation) -> None:
-        for operation in operations:
-            self._number += 1
-            self.write(self.session, self._number, operation, actor)
-
-
-def secured() -> Machine:
-    machine = Machine()
-    machine.do(None, *account("root"), *account("alice"), *account("bob"), ENABLE)
-    return machine
 
 
 @given(st.lists(RANGES, max_size=4), RANGES)
@@ -115,15 +86,7 @@ def test_a_write_needs_the_permissions_for_all_its_parts() -> None:
 
 
 def test_a_lease_is_used_only_by_who_may_write_its_keys() -> None:
-    for other in (ROOT, MEMBER):
-        machine = secured()
-        machine.do(ALICE, Grant(1, 9), Put(b"alice/1", b"", 1), Put(b"alice/2", b"", 1))
-        with pytest.raises(PermissionDenied):
-            machine.do(BOB, Put(b"bob/1", b"", 1))
-        machine.do(other, Put(b"secret", b"", 1))
-        for operation in (Revoke(1), Put(b"alice/3", b"", 1)):
-            with pytest.raises(PermissionDenied):
-                machine.do(ALICE, operation)
+    a_lease_is_used_only_by_who_may_write_its_keys()
 
 
 def test_a_keep_alive_in_the_middle_of_a_write_changes_no_later_check() -> None:
@@ -145,40 +108,15 @@ def test_the_keys_of_a_lease_are_not_read_for_every_put(monkeypatch: pytest.Monk
 
 
 def test_an_authentication_ends_with_its_password_or_its_user() -> None:
-    again = account("alice")[0]
-    for change in (
-        [again._replace(action=changes.SET_PASSWORD)],
-        [ChangeAuth(changes.REMOVE_USER, "alice"), again],
-    ):
-        machine = secured()
-        alice = RequestUser("alice", machine.state.auth.users["alice"].generation)
-        machine.do(alice, Grant(1, 9))
-        machine.do(ROOT, *change)
-        with pytest.raises(LoginRequired):
-            machine.do(alice, Grant(2, 9))
-        with pytest.raises(errors.LoginFailed):
-            machine.do(MEMBER, AddToken(bytes(32), *alice[:2], 0))
+    an_authentication_ends_with_its_password_or_its_user()
 
 
 def test_a_session_belongs_to_its_user() -> None:
-    machine = secured()
-    alice, root = RequestUser("alice", relayed=False), RequestUser("root", relayed=False)
-    session = machine.write(0, 7, OpenSession(), alice)
-    machine.write(session, 1, Put(b"alice/1", b"", previous=True), alice)
-    machine.state.restore(b"".join(machine.state.snapshot()))
-    for foreign in (session, machine.session):
-        with pytest.raises(SessionExpired):
-            machine.write(foreign, 1, Grant(1, 9), root)
-    with pytest.raises(LoginRequired):
-        machine.write(session, 1, Grant(1, 9), None)
-    machine.write(session, 2, Grant(1, 9), alice)
+    a_session_belongs_to_its_user()
 
 
 def test_the_id_of_a_session_depends_on_what_its_client_has_drawn() -> None:
-    ids = [Machine().write(0, drawn, OpenSession(), None) for drawn in range(20)]
-    assert len({each >> 32 for each in ids}) == len(ids)
-    machine = Machine()
-    assert machine.write(0, 1, OpenSession(), None) != machine.session
+    the_id_of_a_session_depends_on_what_its_client_has_drawn()
 
 
 def test_counted_sessions_only_repeat_their_answers_at_level_2() -> None:

@@ -23,15 +23,15 @@ from metadata.store.bootstrap import IS_NEEDED
 from metadata.store.host.client import RemoteStore
 from metadata.store.host.client_connections import StoreConnections, ask_once
 from metadata.store.host.protection import Protection
-from raftlog import free_ports
 from raftlog.addresses import split
 from raftlog.engine.network.certificates import parse_certificate
 from raftlog.host import TrioReactor, certificate_expiry
 from raftlog.host.tls_context import refresh
 from raftlog.types import ReplicaId
-from tests.metadata.store.security.certificates import Certificates
-from tests.mutants import caught
-from tests.waiting import until
+from tests.kits.mutants import caught
+from tests.kits.store.certificates import Certificates
+from tests.kits.waiting import until
+from tests.metadata.store.security.addresses import addresses
 
 pytestmark = pytest.mark.live
 
@@ -39,10 +39,6 @@ pytestmark = pytest.mark.live
 @pytest.fixture
 def certificates(tmp_path: Path) -> Certificates:
     return Certificates(tmp_path / "certificates")
-
-
-def addresses(count: int) -> list[str]:
-    return [f"127.0.0.1:{port}" for port in sorted(free_ports.pick(count))]
 
 
 @asynccontextmanager

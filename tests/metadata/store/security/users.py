@@ -15,8 +15,8 @@ from metadata.store.operations import OpenSession, Operation, prefix_end
 from metadata.store.service import StoreService
 from metadata.store.state.machine import encode_write
 from raftlog.types import ReplicaId
+from tests.kits.store.virtual import VirtualStore
 from tests.metadata.store.etcd.services.client import EtcdClient, VirtualCall
-from tests.metadata.store.virtual import VirtualStore
 
 ENABLE = ChangeAuth(changes.ENABLE)
 

@@ -17,8 +17,9 @@ from partitions.broker.replicas.interface import AppendOutcome, EpochEnd, TrimOu
 from partitions.broker.security import ANONYMOUS, AclAuthorizer
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.wire.permissions import DELEGATION_TOKENS, SHARE_GROUP_STATES
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.groupkit import (
+from tests.kits.broker.bodies import classes_of, request_body
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.groups import (
     MEMBER,
     SESSION_MS,
     commit_request,
@@ -28,16 +29,15 @@ from tests.partitions.broker.api.groupkit import (
     group_record,
     offset_record,
 )
-from tests.partitions.broker.api.requests import batch, descriptions, fetch, produce
-from tests.partitions.broker.api.share_groups.kit import share, share_requests
-from tests.partitions.broker.api.streams_groups.kit import stream, streams_requests
-from tests.partitions.broker.api.transactionkit import (
+from tests.kits.broker.requests import batch, descriptions, fetch, produce
+from tests.kits.broker.streams_groups import stream, streams_requests
+from tests.kits.broker.transactions import (
     OPEN,
     coordinate,
     transaction_record,
     transaction_requests,
 )
-from tests.partitions.protocol.wire.bodies import classes_of, request_body
+from tests.partitions.broker.api.share_groups.kit import share, share_requests
 
 EVERY_VERSION = [(api, version) for api in APIS for version in range(api.first, api.last + 1)]
 IDS = [f"{api.key.name.lower()}-{version}" for api, version in EVERY_VERSION]

@@ -20,12 +20,12 @@ from partitions.broker.security import AllowAll
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.wire.schema import WireField
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import AllowNothing, FakeServices
-from tests.partitions.broker.api.groupkit import coordinating, group_record, record
+from tests.kits.broker.bodies import Path, arrays, request_body
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import AllowNothing, FakeServices
+from tests.kits.broker.groups import coordinating, group_record, record
+from tests.kits.broker.requests import fetch
 from tests.partitions.broker.api.ordinary import complete
-from tests.partitions.broker.api.requests import fetch
-from tests.partitions.protocol.wire.bodies import Path, arrays, request_body
 
 TIMES = 300
 PARTITIONS = 50

@@ -6,9 +6,9 @@ from partitions.broker.coordinators.runtime.open_changes import Producer
 from partitions.broker.coordinators.transactions.transaction import TransactionStatus
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.transactionkit import (
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.transactions import (
     EPOCH,
     NAME,
     OPEN,

@@ -14,9 +14,9 @@ from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.records import Record
 from raftlog.types import ReplicaId
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import Denying, FakeServices
-from tests.partitions.broker.api.transactionkit import PRODUCER, coordinate
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import Denying, FakeServices
+from tests.kits.broker.transactions import PRODUCER, coordinate
 
 DIRS, QUORUM, PAGES, PRODUCERS = (
     wire.describe_log_dirs,

@@ -17,9 +17,8 @@ from partitions.broker.ops.outages import of_failed_coordinators
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode, KafkaError
 from raftlog.boundary import watching
-from tests.partitions.broker.api import ordinary
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.groupkit import (
+from tests.kits.broker.client import Client
+from tests.kits.broker.groups import (
     MEMBER,
     SESSION_MS,
     SUBSCRIPTION,
@@ -29,13 +28,14 @@ from tests.partitions.broker.api.groupkit import (
     go_on,
     group_record,
 )
-from tests.partitions.broker.api.transactionkit import (
+from tests.kits.broker.transactions import (
     NAME,
     OPEN,
     coordinate,
     transaction_record,
     transaction_requests,
 )
+from tests.partitions.broker.api import ordinary
 
 HEARTBEAT = wire.heartbeat.HeartbeatRequest(group_id="g", generation_id=1, member_id=MEMBER)
 

@@ -10,12 +10,12 @@ import pytest
 from partitions.broker.api import APIS, ServedApi
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from partitions.protocol.wire.schema import WireField, WireSchema
-from tests.own_process import in_own_process
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
+from tests.kits.broker.bodies import schema_of
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.own_process import in_own_process
+from tests.partitions.broker.api.oddities import oddities
 from tests.partitions.broker.api.ordinary import broker, complete, error_codes, request
-from tests.partitions.protocol.wire.bodies import schema_of
 from tests.partitions.protocol.wire.pieces import Length, framed, lied, request_pieces
 
 EACH_API = pytest.mark.parametrize("api", APIS, ids=lambda api: api.key.name.lower())
@@ -35,14 +35,6 @@ EACH_VERSION = pytest.mark.parametrize(
 A_MINUTE_US = 60_000_000
 ALLOCATED_BYTES_MAX = 32 * 1024
 NULL = -1
-BITS = {"int8": 8, "int16": 16, "int32": 32, "int64": 64}
-ODD: dict[str, list[Any]] = {
-    "string": ["", "..", "\0\u00fc" * 9, "n" * 300],
-    "bytes": [b"", b"\xff" * 9],
-    "records": [b"", b"\xff" * 70],
-    "bool": [False, True],
-    "uuid": [bytes(16), b"?" * 16],
-}
 REFUSED_TWICE = {1, 2, 19, 20, 21, 32, 33, 37, 43, 44, 45, 48, 49, 55, 57, 61, 78, 79, 21006}
 """APIs to which the same item twice is an error: each would be waited for, written or looked up."""
 ASKED_ONCE = {30, 31, 21008}
@@ -113,30 +105,6 @@ def test_odd_values_are_answered(api: ServedApi, version: int) -> None:
     for field, value in oddities(schema, schema.request, version, body):
         frame = b"".join(wire.encode_request(api.key, version, 1, None, body))
         assert is_answered(services, frame), (version, field, value)
-
-
-def oddities(schema: WireSchema, name: str, version: int, body: Any) -> Iterator[tuple[str, Any]]:
-    """Each field of a request in turn, and each odd value that it has while this is suspended."""
-    for field in schema.fields(name, version):
-        usual = getattr(body, field.name)
-        for odd in odd_values(field, version, usual):
-            setattr(body, field.name, odd)
-            yield field.name, odd
-        setattr(body, field.name, usual)
-        if field.element in schema.structs and usual is not None:
-            for element in usual if field.is_array else [usual]:
-                yield from oddities(schema, field.element, version, element)
-
-
-def odd_values(field: WireField, version: int, usual: Any) -> list[Any]:
-    """What a field may hold, and hardly ever does."""
-    odd = [None] if field.nullable_in(version) else []
-    if field.is_array:
-        return [*odd, [], [*(usual or ())] * 2]
-    if field.type in BITS:
-        half = 1 << BITS[field.type] - 1
-        return [-half, -1, 0, 1, half - 1]
-    return odd + ODD.get(field.type, [])
 
 
 def repeated(body: Any) -> Iterator[None]:

@@ -5,10 +5,10 @@ import pytest
 from partitions.broker.replicas.interface import AppendOutcome
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.groupkit import go_on
-from tests.partitions.broker.api.transactionkit import (
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.groups import go_on
+from tests.kits.broker.transactions import (
     EPOCH,
     NAME,
     OPEN,

@@ -7,9 +7,9 @@ import pytest
 from metadata.cluster.settings.internal_topics import INTERNAL_TOPICS
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.requests import batch, fetch, produce
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.requests import batch, fetch, produce
 
 REFUSED = ErrorCode.INVALID_TOPIC_EXCEPTION
 

@@ -6,10 +6,10 @@ from partitions.broker.api.framework.topic_patterns import ALPHABET_MAX, matchin
 from partitions.broker.security import Principal
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode, KafkaError
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.groupkit import MEMBER
+from tests.kits.broker.client import Client
+from tests.kits.broker.groups import MEMBER
+from tests.kits.broker.transactions import NAME
 from tests.partitions.broker.api.ordinary import broker, complete, error_codes, request
-from tests.partitions.broker.api.transactionkit import NAME
 
 
 def answer(key: int, version: int, change) -> wire.Response:

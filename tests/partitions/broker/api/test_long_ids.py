@@ -5,12 +5,12 @@ import pytest
 from partitions.broker.coordinators.runtime.coordinators import ID_BYTES_MAX
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.groupkit import ask, coordinating
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.groups import ask, coordinating
+from tests.kits.broker.requests import batch, produce
+from tests.kits.broker.transactions import coordinate
 from tests.partitions.broker.api.ordinary import complete
-from tests.partitions.broker.api.requests import batch, produce
-from tests.partitions.broker.api.transactionkit import coordinate
 
 TOO_LONG = "\u00fc" * (ID_BYTES_MAX // 2 + 1)
 

@@ -22,8 +22,8 @@ from partitions.protocol.wire.permissions import (
     NeededPermission,
 )
 from raftlog.boundary import watching
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import AllowNothing
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import AllowNothing
 from tests.partitions.broker.api.ordinary import (
     EVERY_VERSION,
     IDS,

@@ -13,9 +13,9 @@ from partitions.protocol import wire
 from partitions.protocol.wire import ApiKey
 from raftlog.boundary import watching
 from raftlog.logs import WINDOW_US
+from tests.kits.broker.client import Client
+from tests.kits.broker.requests import batch, fetch, produce
 from tests.partitions.broker.api import ordinary
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.requests import batch, fetch, produce
 
 SECRET = "hunter2"
 

@@ -8,10 +8,10 @@ import pytest
 from partitions.broker.security import Operation
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import Denying, FakeServices
-from tests.partitions.broker.api.groupkit import ask, commit_request, coordinating, offset_record
-from tests.partitions.broker.api.requests import batch, produce
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import Denying, FakeServices
+from tests.kits.broker.groups import ask, commit_request, coordinating, offset_record
+from tests.kits.broker.requests import batch, produce
 
 GONE = b"g" * 16
 F = wire.offset_fetch

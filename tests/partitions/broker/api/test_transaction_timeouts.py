@@ -3,15 +3,15 @@
 import pytest
 
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.groupkit import coordinating
-from tests.partitions.broker.api.ordinary import error_codes
-from tests.partitions.broker.api.transactionkit import (
+from tests.kits.broker.client import Client
+from tests.kits.broker.groups import coordinating
+from tests.kits.broker.transactions import (
     OPEN,
     coordinate,
     transaction_record,
     transaction_requests,
 )
+from tests.partitions.broker.api.ordinary import error_codes
 
 TIMEOUT_US = 5_000_000
 

@@ -5,15 +5,15 @@ import pytest
 from partitions.broker.coordinators.transactions.transaction import TransactionStatus
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.groupkit import coordinating
-from tests.partitions.broker.api.ordinary import error_codes
-from tests.partitions.broker.api.transactionkit import (
+from tests.kits.broker.client import Client
+from tests.kits.broker.groups import coordinating
+from tests.kits.broker.transactions import (
     OPEN,
     coordinate,
     transaction_record,
     transaction_requests,
 )
+from tests.partitions.broker.api.ordinary import error_codes
 
 
 @pytest.fixture

@@ -10,11 +10,11 @@ import pytest
 from partitions.broker.api import APIS, ServedApi
 from partitions.broker.security import AclAuthorizer
 from partitions.protocol import wire
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
+from tests.kits.broker.bodies import schema_of
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
+from tests.partitions.broker.api.oddities import oddities
 from tests.partitions.broker.api.ordinary import broker, complete, request
-from tests.partitions.broker.api.test_hostile_requests import oddities
-from tests.partitions.protocol.wire.bodies import schema_of
 
 BY_ID = {0: 13, 1: 13, 8: 10, 9: 10, 28: 6}
 """APIs that tell an unknown topic id from a forbidden one, from this version on, as Kafka does: ids

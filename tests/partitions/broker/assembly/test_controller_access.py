@@ -10,7 +10,7 @@ from partitions.broker.api.framework.services import ControllerReply, ProducerId
 from partitions.broker.assembly.controller_access import ControllerAccess, ProducerIds
 from partitions.protocol.errors import ErrorCode
 from raftlog.cbor_schema import CborSchema
-from tests.partitions.broker.api.fakes import ManualReactor
+from tests.kits.broker.fakes import ManualReactor
 
 
 class FakeClient:

@@ -1,7 +1,7 @@
 """A job at an interval that may change."""
 
 from partitions.broker.assembly.log_cleaning import PeriodicJob
-from tests.partitions.broker.api.fakes import ManualReactor
+from tests.kits.broker.fakes import ManualReactor
 
 HOUR_US = 3_600_000_000
 

@@ -11,11 +11,11 @@ from partitions.broker.coordinators.transactions import coordinator as transacti
 from partitions.broker.coordinators.transactions.transaction import Transaction
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.records import Record
-from tests.growth import assert_flat, lines_run
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.groupkit import coordinating, go_on, offset_record
-from tests.partitions.broker.api.transactionkit import coordinate, transaction_record
-from tests.partitions.broker.coordinators.groups.share.test_state_coordinator import KEY, Broker
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.groups import coordinating, go_on, offset_record
+from tests.kits.broker.transactions import coordinate, transaction_record
+from tests.kits.growth import assert_flat, lines_run
+from tests.partitions.broker.coordinators.groups.share.state_coordinator import KEY, Broker
 
 GONE = b"g" * 16
 

@@ -12,7 +12,7 @@ from partitions.protocol.records import Codec, ControlType, Record, build_batch
 from raftlog.errors import WouldBlock
 from raftlog.testing.disk import VirtualDisk
 from raftlog.testing.reactor import VirtualReactor
-from tests.partitions.broker.storage.kit import PATH, Modelled, marker
+from tests.kits.broker.storage import PATH, Modelled, marker
 
 NOW = 1_700_000_000_000
 SMALL = IndexLimits(

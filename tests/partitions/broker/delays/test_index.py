@@ -13,9 +13,9 @@ from partitions.broker.storage import PartitionLog
 from partitions.protocol.records import Codec
 from raftlog.errors import DiskFailed
 from raftlog.volumes import Volume
-from tests.growth import assert_flat, lines_run
+from tests.kits.broker.storage import CREATION
+from tests.kits.growth import assert_flat, lines_run
 from tests.partitions.broker.delays.index_kit import CONFIG, NOW, SMALL, IndexRig
-from tests.partitions.broker.storage.kit import CREATION
 
 
 def damage(rig):

@@ -4,8 +4,8 @@ from partitions.broker.ops.collector import TABLE
 from partitions.broker.ops.compaction import rows
 from partitions.broker.storage.compaction.job import CompactionFailure
 from raftlog.metrics.exposition import pieces
-from tests.partitions.broker.ops.strict import Family, parse
-from tests.partitions.broker.replicas.test_compaction import Rig
+from tests.kits.strict_metrics import Family, parse
+from tests.partitions.broker.replicas.compactions import Rig
 
 
 def told(rig: Rig, running) -> dict[str, Family]:

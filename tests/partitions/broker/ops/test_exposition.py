@@ -10,7 +10,7 @@ from partitions.broker.ops.collector import TABLE
 from partitions.broker.ops.exported_metrics import METRICS
 from raftlog.histogram import Histogram
 from raftlog.metrics.exposition import PIECE_LINES, MetricRows, one, pieces
-from tests.partitions.broker.ops.strict import parse
+from tests.kits.strict_metrics import parse
 
 BY_TOPIC = "quorate_topic_batches_in_total"
 

@@ -15,7 +15,7 @@ from partitions.broker.ops.http import (
     parse,
     response_head,
 )
-from tests.growth import grows_linearly
+from tests.kits.growth import grows_linearly
 
 GET = b"GET /metrics HTTP/1.1\r\nHost: a\r\n"
 

@@ -4,8 +4,8 @@ from partitions.broker.ops.requests import RequestCounters, api_name
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.wire import ApiKey
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
 
 
 def test_names_are_those_of_kafkas_metrics() -> None:

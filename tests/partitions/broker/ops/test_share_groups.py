@@ -11,8 +11,8 @@ from partitions.broker.ops import group_metrics, groups, share_groups
 from partitions.protocol import wire
 from partitions.protocol.redelivery_backoff import RedeliveryBackoff
 from raftlog.metrics.exposition import Row
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.groupkit import (
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.groups import (
     ask,
     commit_request,
     coordinating,

@@ -5,9 +5,9 @@ from random import Random
 
 from partitions.protocol.records import iter_records, split_batches
 from partitions.testing import SimCluster
-from tests.interruptions import cloned
-from tests.partitions.broker.recover.kit import WAL_SEGMENT_BYTES
-from tests.partitions.kit import batch_of
+from tests.kits.broker.recovery import WAL_SEGMENT_BYTES
+from tests.kits.interruptions import cloned
+from tests.kits.sim.clusters import batch_of
 
 COUNT, SIZE = 10, 3000
 PATH = "partitions/1-t-0"

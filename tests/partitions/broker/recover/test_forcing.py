@@ -17,7 +17,7 @@ from raftlog.errors import Misconfigured
 from raftlog.testing.disk import PowerCut, VirtualDisk
 from raftlog.types import MAX_TERM, Configuration, Entry, EntryKind, HardState, LogPosition
 from raftlog.wal.wal import Wal
-from tests.partitions.broker.recover.kit import (
+from tests.kits.broker.recovery import (
     AHEAD,
     BEHIND,
     DIGITS,

@@ -17,8 +17,7 @@ from partitions.testing.logs import quiet_logs
 from raftlog.disk.properties import FILE_NAME, replace_properties
 from raftlog.errors import Misconfigured, OfflineCause, cause_of
 from raftlog.testing.disk import VirtualDisk
-from tests.interruptions import Recovery, interrupt_everywhere
-from tests.partitions.broker.recover.kit import (
+from tests.kits.broker.recovery import (
     DIGITS,
     WAL_SEGMENT_BYTES,
     force,
@@ -27,10 +26,11 @@ from tests.partitions.broker.recover.kit import (
     plan_of,
     read_from,
 )
+from tests.kits.interruptions import Recovery, interrupt_everywhere
+from tests.kits.soak import first
 from tests.partitions.broker.recover.stopped import COUNT, PATH, served, start, stopped, write
-from tests.partitions.broker.replicas.test_returning import earlier_release
+from tests.partitions.broker.replicas.returning import earlier_release
 from tests.releases import RELEASES, unpack
-from tests.soak import first
 
 
 @pytest.fixture(autouse=True)

@@ -18,13 +18,7 @@ from raftlog.engine.returning import bring_back
 from raftlog.errors import Misconfigured, RaftError
 from raftlog.types import HardState
 from raftlog.wal import Wal
-from tests.partitions.broker.recover.kit import (
-    WAL_SEGMENT_BYTES,
-    content,
-    force,
-    plan_of,
-    read_from,
-)
+from tests.kits.broker.recovery import WAL_SEGMENT_BYTES, content, force, plan_of, read_from
 from tests.partitions.broker.recover.stopped import COUNT, PATH, served, start, stopped
 from tests.releases import released_code
 

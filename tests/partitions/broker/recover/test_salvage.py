@@ -9,16 +9,17 @@ import pytest
 from partitions.broker.recover import examine, forcing, markers, salvage
 from partitions.broker.recover.batches import CompactedScan, FileScan
 from partitions.clients.kafka import configs
-from partitions.protocol.records import iter_records, split_batches
+from partitions.protocol.records import split_batches
 from partitions.testing.logs import quiet_logs
 from raftlog.engine.returning import retired_by
 from raftlog.errors import Misconfigured
 from raftlog.testing.disk import PowerCut
 from raftlog.wal import Wal
-from tests.partitions.broker.recover.damaged import BATCHES, SPAN, STEPS, Damaged, write
-from tests.partitions.broker.recover.kit import WAL_SEGMENT_BYTES, content, look, named
-from tests.partitions.broker.replicas.test_returning import denied, earlier_release
-from tests.soak import first
+from tests.kits.broker.damaged import BATCHES, SPAN, STEPS, Damaged, write
+from tests.kits.broker.recovery import WAL_SEGMENT_BYTES, content, look, named
+from tests.kits.soak import first
+from tests.partitions.broker.recover.salvaged import offsets_of
+from tests.partitions.broker.replicas.returning import denied, earlier_release
 
 END = BATCHES * SPAN
 
@@ -311,15 +312,6 @@ def test_a_retired_replica_and_a_full_disk_are_refused():
     wal.close()
     with pytest.raises(Misconfigured, match="must not lead"):
         damaged.plan()
-
-
-async def offsets_of(client, topic):
-    found, offset, end = [], 0, await client.list_offsets(topic, 0)
-    while offset < end:
-        for header, batch in split_batches((await client.fetch(topic, 0, offset)).records):
-            found += [record.offset for record in iter_records(batch)]
-            offset = header.next_offset
-    return found
 
 
 @pytest.mark.parametrize("topic", ["plain", "keys", "tiered"])

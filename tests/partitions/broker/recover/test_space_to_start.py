@@ -9,11 +9,11 @@ from raftlog.errors import DiskFailed
 from raftlog.testing.disk import PowerCut
 from raftlog.wal.recovery import list_files
 from raftlog.wal.wal import Wal
-from tests.interruptions import cloned
-from tests.partitions.broker.recover.kit import WAL_SEGMENT_BYTES
+from tests.kits.broker.recovery import WAL_SEGMENT_BYTES
+from tests.kits.interruptions import cloned
+from tests.kits.sim.clusters import batch_of
+from tests.kits.sim.stories import TOPIC, wait, with_partition, within
 from tests.partitions.broker.recover.stopped import COUNT, SIZE, served, start, stopped
-from tests.partitions.kit import batch_of
-from tests.partitions.sim.stories import TOPIC, wait, with_partition, within
 
 SETTINGS = {
     "wal.reference.min.bytes": "1024",

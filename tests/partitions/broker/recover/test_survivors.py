@@ -11,7 +11,7 @@ from raftlog.disk.properties import read_properties
 from raftlog.errors import CorruptLog, Misconfigured
 from raftlog.testing.disk import VirtualDisk
 from raftlog.types import METADATA_GROUP, Configuration
-from tests.partitions.broker.recover.kit import (
+from tests.kits.broker.recovery import (
     AHEAD,
     BEHIND,
     DIGITS,

@@ -7,8 +7,8 @@ from partitions.clients.tools.admin.tiering import stops
 from partitions.testing.network import US
 from partitions.testing.tiering import check_objects
 from raftlog.errors import Misconfigured
-from tests.partitions.broker.recover.kit import force, look, named, plan_of
-from tests.partitions.broker.tiering.rig import TOPIC, Rig
+from tests.kits.broker.recovery import force, look, named, plan_of
+from tests.kits.broker.tiering import TOPIC, Rig
 
 NAME = f"{TOPIC}:0"
 

@@ -6,7 +6,7 @@ from partitions.broker.replicas.interface import AppendOutcome
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.records import parse_header
 from partitions.testing import SimCluster
-from tests.partitions.broker.storage.kit import batch
+from tests.kits.broker.storage import batch
 
 
 @pytest.mark.parametrize("replicas", [1, 3])

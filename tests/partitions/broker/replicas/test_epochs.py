@@ -3,7 +3,7 @@
 from partitions.testing import SimCluster
 from raftlog.ready import SoftState
 from raftlog.types import Role
-from tests.partitions.broker.storage.kit import batch
+from tests.kits.broker.storage import batch
 
 
 def test_a_term_is_no_leader_epoch_before_it_is_confirmed() -> None:

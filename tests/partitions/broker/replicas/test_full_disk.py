@@ -16,7 +16,7 @@ from partitions.testing.client import SimClient
 from raftlog.engine.pacing.write_back import WriteBacklog
 from raftlog.testing.disk import VirtualDisk
 from raftlog.testing.reactor import VirtualReactor
-from tests.partitions.kit import batch_of
+from tests.kits.sim.clusters import batch_of
 
 MIB = 1024 * 1024
 MINIMUM = 1_000_000

@@ -12,8 +12,8 @@ from partitions.testing import Violation
 from raftlog.errors import DiskFailed, Diverged, OfflineCause, OfflineReason
 from raftlog.wal import offline_reasons, recovered_groups, references
 from raftlog.wal.kept_entries import WalTail
-from tests.interruptions import Recovery, interrupt_everywhere
-from tests.partitions.broker.replicas.test_returning import (
+from tests.kits.interruptions import Recovery, interrupt_everywhere
+from tests.partitions.broker.replicas.returning import (
     PATH,
     THREE_BATCHES,
     Node,

@@ -3,7 +3,7 @@
 from partitions.broker.replicas.interface import NO_EPOCH, TimestampedOffset
 from partitions.testing import SimCluster
 from raftlog.types import EntryKind
-from tests.partitions.broker.storage.kit import batch
+from tests.kits.broker.storage import batch
 
 T = 1_000_000
 

@@ -13,7 +13,7 @@ from partitions.testing import SimCluster
 from raftlog.engine.campaigns import HOPELESS_MAX
 from raftlog.engine.transfer_backoff import TransferBackoff
 from raftlog.types import Configuration, Role
-from tests.partitions.kit import batch_of
+from tests.kits.sim.clusters import batch_of
 
 PARTITIONS = 6
 ENABLED = "auto.leader.rebalance.enable"

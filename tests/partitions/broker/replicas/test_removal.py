@@ -4,7 +4,7 @@ import pytest
 
 from partitions.broker.replicas.directories import partition_directories
 from partitions.testing import SimCluster
-from tests.partitions.broker.storage.kit import batch
+from tests.kits.broker.storage import batch
 
 
 @pytest.mark.parametrize("after_us", [0, 100, 400, 1000, 5000])

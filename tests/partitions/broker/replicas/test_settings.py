@@ -2,7 +2,7 @@
 
 from metadata.cluster.quorum.replica import MetadataReplica
 from partitions.testing import SimCluster
-from tests.partitions.broker.storage.kit import batch
+from tests.kits.broker.storage import batch
 
 
 def test_the_expiration_of_producers_reaches_every_log_also_after_a_change() -> None:

@@ -16,7 +16,7 @@ from partitions.broker.replicas.draining.slow_disk import (
 )
 from partitions.testing import SimCluster
 from raftlog.histogram import Histogram
-from tests.partitions.sim.test_draining import PARTITIONS, emptied, leads, led
+from tests.partitions.sim.draining import PARTITIONS, emptied, leads, led
 
 LIMIT_US = 100_000
 SLOW_US, FAST_US, BETWEEN_US = 2 * LIMIT_US, LIMIT_US // 4, LIMIT_US * 3 // 4

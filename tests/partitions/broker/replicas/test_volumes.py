@@ -18,7 +18,7 @@ from raftlog.engine.pacing.write_back import WriteBacklog
 from raftlog.testing.disk import VirtualDisk
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.volumes import RESERVED_INODES_MIN, Volume, usable_bytes
-from tests.partitions.kit import batch_of
+from tests.kits.sim.clusters import batch_of
 
 MINIMUM = 1_000_000
 AMPLE = Volume(100 * MINIMUM, 50 * MINIMUM)

@@ -22,9 +22,9 @@ from partitions.broker.security.sasl.exchange import NotReady, SaslFailed
 from partitions.protocol import wire
 from partitions.protocol.wire import ApiKey
 from raftlog.testing.reactor import VirtualReactor
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.requests import batch, produce
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.requests import batch, produce
 
 CLAIM = "sasl.oauthbearer.groups.claim.name"
 DELIMITER = "sasl.oauthbearer.groups.claim.delimiter"

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable
 from random import Random
-from typing import NamedTuple
 
 import pytest
 
@@ -12,32 +11,19 @@ from partitions.broker.security import (
     CLUSTER,
     AclAuthorizer,
     Operation,
-    Principal,
     Resource,
     ResourceKind,
     group_resource,
     topic_resource,
 )
 from partitions.broker.security.acls import DECISIONS_MAX
-from tests.soak import first
+from tests.kits.soak import first
+from tests.partitions.broker.security.callers import Caller, caller
 
 NAMES = ("a", "ab", "abc", "b", "*")
 PRINCIPALS = ("User:alice", "User:bob", "User:*", "Group:a", "Group:b", "Group:*")
 GROUPS = {"alice": frozenset("a"), "eve": frozenset("abc")}
 HOSTS = ("*", "10.0.0.1", "::1")
-
-
-class Caller(NamedTuple):
-    """A client."""
-
-    principal: Principal
-    peer: str
-    listener: str = "PLAIN"
-    api_key: int = 0
-
-
-def caller(user: str = "alice", host: str = "10.0.0.1") -> Caller:
-    return Caller(Principal("User", user), f"{host}:5000")
 
 
 def with_groups(client: Caller) -> Caller:

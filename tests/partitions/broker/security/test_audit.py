@@ -9,10 +9,10 @@ from partitions.broker.security import AuditLog, Operation, Principal, topic_res
 from partitions.broker.security.audit import CAUSE_LINES_MAX, LINES_MAX, RESOURCES_MAX
 from partitions.protocol import wire
 from raftlog.logs import WINDOW_US
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import AllowNothing, FakeServices, ManualReactor
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import AllowNothing, FakeServices, ManualReactor
 from tests.partitions.broker.api.ordinary import broker, complete, request
-from tests.partitions.broker.security.test_acls import Caller, caller
+from tests.partitions.broker.security.callers import Caller, caller
 
 DELETE_TOPICS = int(wire.ApiKey.DELETE_TOPICS)
 

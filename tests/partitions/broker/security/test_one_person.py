@@ -9,7 +9,7 @@ from metadata.cluster.records import ScramCredential
 from partitions.broker.security.sasl.authentication import Authentication
 from partitions.broker.security.sasl.authentications import CHECK_DELAY_US, Authentications
 from partitions.broker.security.sasl.rechecks import AT_ONCE_MAX, INTERVAL_US, OUTAGE_PAUSE_US
-from tests.mutants import caught
+from tests.kits.mutants import caught
 from tests.partitions.broker.security.kit import (
     REFUSED,
     WITHOUT_GROUPS,

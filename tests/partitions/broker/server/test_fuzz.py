@@ -8,9 +8,9 @@ from structlog.testing import capture_logs
 from partitions.broker.api import APIS
 from partitions.broker.server import RequestBudget
 from partitions.protocol import wire
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.server.hostile import Hostile
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.hostile import Hostile
 
 FRAMES = 3500
 ANSWER_BYTES_MAX = 200_000

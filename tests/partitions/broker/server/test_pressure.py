@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 from partitions.broker.server import RequestBudget, SessionLimits
 from partitions.broker.server.request_budget import CONTENDED_READ_BYTES, READ_BYTES
 from partitions.protocol import wire
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeReplica, FakeServices
-from tests.partitions.broker.api.requests import batch, produce
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeReplica, FakeServices
+from tests.kits.broker.requests import batch, produce
 
 KIB = 1024
 CLUSTER = wire.describe_cluster

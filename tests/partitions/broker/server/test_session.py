@@ -14,11 +14,11 @@ from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.wire import ApiKey
 from raftlog.boundary import watching
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeReplica, FakeServices
+from tests.kits.broker.groups import commit_request
+from tests.kits.broker.requests import batch, fetch, produce
 from tests.partitions.broker.api import ordinary
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeReplica, FakeServices
-from tests.partitions.broker.api.groupkit import commit_request
-from tests.partitions.broker.api.requests import batch, fetch, produce
 
 CLUSTER = wire.describe_cluster
 VERSIONS = wire.api_versions

@@ -4,27 +4,21 @@ from typing import Any
 
 import pytest
 
-from metadata.cluster.records import QuotaEntity
 from partitions.broker.api import ServedApi
-from partitions.broker.security.quotas import SECOND_US, QuotaWindows
+from partitions.broker.security.quotas import SECOND_US
 from partitions.broker.server import RequestBudget
 from partitions.protocol import wire
 from raftlog.timeouts import SLICE_US
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeReplica, FakeServices
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeReplica, FakeServices
+from tests.kits.broker.requests import batch, fetch, produce
 from tests.partitions.broker.api.ordinary import EVERY_VERSION, IDS, broker, complete, request
-from tests.partitions.broker.api.requests import batch, fetch, produce
+from tests.partitions.broker.server.quotas import limit
 
-EVERYBODY = QuotaEntity(client_id="")
 UNTOLD = {17, 27, 36, 55, 83, 84, 85, 86, 87}
 """APIs without throttle_time_ms."""
 TOLD_SINCE = {2: 2, 3: 3, 8: 3, 9: 3, 10: 1, 11: 2, 12: 1, 13: 1, 14: 1, 15: 1, 16: 1, 18: 1}
 """The first version with throttle_time_ms, where it is not the first one served."""
-
-
-def limit(services: FakeServices, **limits: str) -> None:
-    quotas = {(EVERYBODY, key): value for key, value in limits.items()}
-    services.quotas.update(quotas, QuotaWindows())
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ from partitions.protocol.log_config import LogConfig
 from partitions.protocol.records import end_of
 from raftlog.testing.disk import VirtualDisk
 from raftlog.types import Entry, EntryKind
-from tests.partitions.broker.storage.kit import Modelled, batch
+from tests.kits.broker.storage import Modelled, batch
 
 MIB = 1024 * 1024
 

@@ -12,7 +12,7 @@ from raftlog.system import files
 from raftlog.testing.disk import VirtualDisk
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.types import Entry, EntryKind
-from tests.partitions.broker.storage.kit import Modelled, batch
+from tests.kits.broker.storage import Modelled, batch
 
 
 def append(log, size):

@@ -13,7 +13,7 @@ from partitions.broker.storage.files import FileCache, FileLimits
 from raftlog.disk import OsFileSystem
 from raftlog.errors import CorruptLog, Inaccessible
 from raftlog.testing.disk import VirtualDisk
-from tests.partitions.broker.storage.kit import CREATION, TINY
+from tests.kits.broker.storage import CREATION, TINY
 
 Use = Callable[[PartitionFileSystem], object]
 

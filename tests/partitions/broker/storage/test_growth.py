@@ -12,10 +12,10 @@ from partitions.broker.storage.remote.tier import Tier
 from partitions.protocol.log_config import LogConfig
 from partitions.protocol.records import ControlType
 from raftlog.testing.reactor import VirtualReactor
-from tests.growth import assert_flat, lines_run
-from tests.partitions.broker.storage.kit import batch, marker
-from tests.partitions.broker.storage.remote.tiered import rows
-from tests.partitions.broker.storage.test_log import fresh
+from tests.kits.broker.storage import batch, marker
+from tests.kits.broker.tiered import rows
+from tests.kits.growth import assert_flat, lines_run
+from tests.partitions.broker.storage.logs import fresh
 
 
 def abort(model, producer):

@@ -6,12 +6,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from partitions.broker.storage import FileLimits, OffsetOutOfRange, PartitionLog, syncing
+from partitions.broker.storage import OffsetOutOfRange, PartitionLog, syncing
 from partitions.protocol.log_config import LogConfig
 from raftlog.errors import Compacted, CorruptLog
 from raftlog.testing.disk import PowerCut, VirtualDisk
 from raftlog.types import Entry, EntryKind, LogPosition
-from tests.partitions.broker.storage.kit import (
+from tests.kits.broker.storage import (
     CREATION,
     PATH,
     TINY,
@@ -20,31 +20,7 @@ from tests.partitions.broker.storage.kit import (
     batch,
     random_step,
 )
-
-
-def fresh(seed: int = 1, config: LogConfig = TINY) -> Modelled:
-    """An empty log on an empty disk."""
-    limits = FileLimits(idle=2, pinned=seed // 2 % 2) if seed % 2 else None
-    return Modelled(VirtualDisk(Random(seed)), config, limits)
-
-
-def filled(seed: int = 1, rounds: int = 12) -> Modelled:
-    """Several segments with every kind of entry in them."""
-    model, random = fresh(seed), Random(seed)
-    model.append(model.make(EntryKind.NOOP))
-    for number in range(rounds):
-        append_some(model, random, 3)
-        if number % 3 == 1:
-            model.append(model.make(EntryKind.CONFIG))
-            model.append(model.make(EntryKind.CONTROL))
-            model.term += 1
-            model.append(model.make(EntryKind.NOOP))
-    return model
-
-
-def segment_files(model: Modelled) -> list[str]:
-    """Names of the segments' batch files."""
-    return [name for name in model.disk.listdir(PATH) if name.endswith(".log")]
+from tests.partitions.broker.storage.logs import filled, fresh, segment_files
 
 
 @settings(max_examples=30)

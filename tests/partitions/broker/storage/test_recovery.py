@@ -14,17 +14,10 @@ from raftlog.disk.fs import OsFileSystem
 from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.testing.disk import VirtualDisk
 from raftlog.types import EntryKind
-from tests.partitions.broker.storage.kit import (
-    CREATION,
-    PATH,
-    TINY,
-    Modelled,
-    append_some,
-    random_step,
-)
+from tests.kits.broker.storage import CREATION, PATH, TINY, Modelled, append_some, random_step
+from tests.kits.soak import first
+from tests.partitions.broker.storage.logs import filled, fresh
 from tests.partitions.broker.storage.references.follower import Follower
-from tests.partitions.broker.storage.test_log import filled, fresh
-from tests.soak import first
 
 
 def test_an_older_segment_of_the_same_name_is_not_the_checkpoints() -> None:

@@ -15,9 +15,9 @@ from partitions.broker.storage.segment import Segment
 from partitions.protocol.records import parse_header, split_batches
 from raftlog.errors import CorruptLog
 from raftlog.types import Entry, EntryKind
-from tests.partitions.broker.storage.kit import PATH, TINY, Modelled, append_some
-from tests.partitions.broker.storage.test_log import filled
-from tests.soak import first
+from tests.kits.broker.storage import PATH, TINY, Modelled, append_some
+from tests.kits.soak import first
+from tests.partitions.broker.storage.logs import filled
 
 LENGTH, EPOCH = slice(8, 12), slice(12, 16)
 _READ = 400

@@ -8,7 +8,7 @@ from partitions.broker.storage import reading
 from partitions.broker.storage.compaction.adoption import DirtySegments
 from raftlog.errors import WouldBlock
 from raftlog.testing.disk import VirtualDisk
-from tests.partitions.broker.storage.kit import Modelled, random_step
+from tests.kits.broker.storage import Modelled, random_step
 
 
 @pytest.mark.parametrize("seed", range(8))

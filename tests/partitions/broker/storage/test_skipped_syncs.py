@@ -10,8 +10,8 @@ from partitions.broker.storage import recovery
 from raftlog.errors import CorruptLog
 from raftlog.testing.disk import PowerCut, VirtualDisk
 from raftlog.types import EntryKind
-from tests.partitions.broker.storage.kit import PATH, TINY, Modelled, append_some, random_step
-from tests.soak import first
+from tests.kits.broker.storage import PATH, TINY, Modelled, append_some, random_step
+from tests.kits.soak import first
 
 ROOMY = replace(TINY, segment_bytes=5000, producers_save_bytes=10**9)
 

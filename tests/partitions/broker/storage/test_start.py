@@ -14,8 +14,8 @@ from partitions.protocol.records.validation import write_crc
 from raftlog.errors import Compacted, CorruptLog, PeerFault
 from raftlog.testing.disk import PowerCut, VirtualDisk
 from raftlog.types import Entry, EntryKind, LogPosition
-from tests.partitions.broker.storage.kit import CREATION, PATH, TINY, Modelled, append_some
-from tests.partitions.broker.storage.test_log import filled, fresh, segment_files
+from tests.kits.broker.storage import CREATION, PATH, TINY, Modelled, append_some
+from tests.partitions.broker.storage.logs import filled, fresh, segment_files
 
 
 def by_time(config: LogConfig) -> Modelled:

@@ -11,7 +11,7 @@ from raftlog.errors import WouldBlock
 from raftlog.testing.disk import VirtualDisk
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.types import Entry, EntryKind
-from tests.partitions.broker.storage.kit import CREATION, PATH, batch
+from tests.kits.broker.storage import CREATION, PATH, batch
 
 
 class ColdLog:

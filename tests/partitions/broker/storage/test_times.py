@@ -10,7 +10,7 @@ from partitions.broker.storage.log import partition_log as log_module
 from partitions.broker.storage.time_check import TimeCheck
 from partitions.protocol.records import set_create_time
 from raftlog.testing.disk import VirtualDisk
-from tests.partitions.broker.storage.kit import TINY, Modelled
+from tests.kits.broker.storage import TINY, Modelled
 
 NOW = 10**12
 KEPT = replace(TINY, retention_ms=1000)

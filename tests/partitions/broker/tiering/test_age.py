@@ -4,7 +4,7 @@ import pytest
 
 from partitions.broker.tiering.scrub import AUDIT_INTERVALS, RemoteScrub
 from partitions.testing.network import US
-from tests.partitions.broker.tiering.rig import ON, Rig
+from tests.kits.broker.tiering import ON, Rig
 
 SEGMENTS, PAGES = 120, 6
 ROUND_US = (AUDIT_INTERVALS + 2) * US // 50

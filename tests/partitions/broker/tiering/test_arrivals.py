@@ -8,8 +8,8 @@ from partitions.broker.storage.log.uploads import UploadPlanner
 from partitions.broker.tiering.restore import TieredRestore
 from partitions.protocol.records import Record, build_batch
 from partitions.testing.network import US
-from tests.partitions.broker.tiering.rig import ON, TOPIC, Rig
-from tests.partitions.clients.copy.kit import mutate
+from tests.kits.broker.tiering import ON, TOPIC, Rig
+from tests.kits.clients.copies import mutate
 
 SETTINGS = ON | {"retention.ms": "20000"}
 

@@ -9,8 +9,8 @@ from partitions.clients.kafka import LeaderDestination
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.records import split_batches
-from tests.partitions.broker.api.requests import fetch
-from tests.partitions.broker.tiering.rig import GONE, TOPIC, Rig
+from tests.kits.broker.requests import fetch
+from tests.kits.broker.tiering import GONE, TOPIC, Rig
 
 LEADER = LeaderDestination(TOPIC, 0)
 

@@ -9,7 +9,7 @@ from partitions.protocol.records import Record, build_batch
 from partitions.testing.network import US
 from partitions.testing.object_store import Fate, MemoryBucket
 from partitions.testing.tiering import check_objects
-from tests.partitions.broker.tiering.rig import GONE, ON, TOPIC, Rig
+from tests.kits.broker.tiering import GONE, ON, TOPIC, Rig
 
 
 def test_a_restore_copies_again_what_was_damaged_on_its_way() -> None:

@@ -12,8 +12,8 @@ from partitions.testing.object_store import Fate, MemoryObjectStore
 from partitions.testing.tiering import check_deleted, check_objects
 from raftlog.metrics.exposition import pieces
 from raftlog.testing.reactor import VirtualReactor
-from tests.partitions.broker.ops.strict import parse
-from tests.partitions.broker.tiering.rig import GONE, ON, TOPIC, Rig
+from tests.kits.broker.tiering import GONE, ON, TOPIC, Rig
+from tests.kits.strict_metrics import parse
 
 ENABLE = {"remote.storage.enable": "true"}
 

@@ -3,7 +3,6 @@
 import re
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
-from copy import deepcopy
 from unittest.mock import patch
 
 import pytest
@@ -21,37 +20,14 @@ from partitions.testing.network import US, address_of
 from partitions.testing.object_store import Fate
 from partitions.testing.tiering import check_deleted, check_objects, stored_manifest
 from raftlog.boundary import watching
-from tests.partitions.broker.tiering.rig import AFTER_A_START_US, GONE, OFF, ON, TOPIC, Rig
+from tests.kits.broker.tiering import AFTER_A_START_US, GONE, OFF, ON, TOPIC, Rig
+from tests.partitions.broker.tiering.uploads import require, restart, uploaded
 
 KEEPING = {**ON, "local.retention.bytes": "-2"}
 
 
-def require(condition: object, harm: str) -> None:
-    if not condition:
-        raise Violation(harm)
-
-
 def is_stopped(rig: Rig) -> bool:
     return "is stopped" in rig.cluster.running()[0].broker.upkeep.tiering.problem()
-
-
-async def uploaded(rig: Rig, count: int) -> None:
-    await rig.write(count)
-    await check_objects(rig.cluster, TOPIC, 1)
-
-
-async def restart(rig: Rig, disk=None, *, takes_over=True):
-    """Returns a copy of the disk as it was. On another `disk`, an operator takes over."""
-    broker = rig.cluster.brokers[1]
-    await broker.stop()
-    copy = deepcopy(broker.disk)
-    if disk is not None:
-        broker.find_disk(disk)
-    broker.start()
-    await rig.until(lambda: rig.cluster.leader(TOPIC, 0) and broker.broker.registered)
-    if disk is not None and takes_over:
-        await tiering.take_over(rig.client, force=True)
-    return copy
 
 
 async def on_a_stale_copy(rig: Rig, own: dict[str, str] = ON) -> dict[str, bytes]:

@@ -25,8 +25,8 @@ from partitions.testing.network import US, address_of
 from partitions.testing.object_store import Fate
 from partitions.testing.tiering import BucketWatch, check_deleted, check_objects, stored_manifest
 from raftlog.metrics.exposition import pieces
-from tests.partitions.broker.ops.strict import parse
-from tests.partitions.broker.tiering.rig import AFTER_A_START_US, GONE, OFF, ON, TOPIC, Rig
+from tests.kits.broker.tiering import AFTER_A_START_US, GONE, OFF, ON, TOPIC, Rig
+from tests.kits.strict_metrics import parse
 
 
 def test_segments_leave_all_disks_and_then_the_store_and_reports_show_it() -> None:

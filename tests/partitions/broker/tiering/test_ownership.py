@@ -22,10 +22,10 @@ from partitions.testing.copies import Violation
 from partitions.testing.network import US
 from partitions.testing.object_store import Fate, MemoryObjectStore
 from partitions.testing.tiering import check_deleted
-from tests.partitions.broker.recover.kit import force, plan_of
-from tests.partitions.broker.tiering.rig import GONE, OFF, TOPIC, Rig
-from tests.partitions.broker.tiering.test_last_copy import require, restart, uploaded
-from tests.partitions.sim.test_histories import prepare, put_back, snapshots_of
+from tests.kits.broker.recovery import force, plan_of
+from tests.kits.broker.tiering import GONE, OFF, TOPIC, Rig
+from tests.partitions.broker.tiering.uploads import require, restart, uploaded
+from tests.partitions.sim.disk_snapshots import prepare, put_back, snapshots_of
 
 INTERVAL = "remote.log.manager.task.interval.ms"
 NOT_OWNER = "does not own its objects"

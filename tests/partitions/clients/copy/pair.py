@@ -4,7 +4,7 @@ from partitions.clients.copy.mirror.following import Mirror
 from partitions.clients.copy.mirror.promotion import Promotion
 from partitions.clients.copy.mirror.status import status
 from partitions.clients.kafka import TopicPartition, imports, offsets
-from tests.partitions.clients.copy.kit import Site
+from tests.kits.clients.copies import Site
 
 PLACE = TopicPartition("t", 0)
 

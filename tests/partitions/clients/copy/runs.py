@@ -26,7 +26,7 @@ from partitions.testing.logs import quiet_logs
 from partitions.testing.network import BREAK_CHANCES
 from partitions.testing.object_store import Fate
 from partitions.testing.reading import bounds, latest, visible
-from tests.partitions.clients.copy.kit import COMPACTED, SCHEMAS, SECOND_US, Site, committed, framed
+from tests.kits.clients.copies import COMPACTED, SCHEMAS, SECOND_US, Site, committed, framed
 
 PARTITIONS = {"plain": 2, "txn": 1, "table": 1}
 FAULTS_US = 8 * SECOND_US

@@ -4,9 +4,9 @@ from metadata.cluster.acls import AclOperation
 from partitions.clients.copy.cluster import describing
 from partitions.clients.kafka import CONTROLLER, users
 from partitions.protocol import wire
-from tests.partitions.clients.copy.kit import SECOND_US, committed, pause
+from tests.kits.clients.copies import SECOND_US, committed, pause
+from tests.kits.clients.copy_stories import ACLS_ON
 from tests.partitions.clients.copy.pair import PLACE, Pair
-from tests.partitions.clients.copy.stories import ACLS_ON
 
 SECURE = ACLS_ON | {"allow.everyone.if.no.acl.found": "true"}
 

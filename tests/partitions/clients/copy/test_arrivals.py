@@ -6,9 +6,9 @@ from partitions.clients.copy.backup.restore import RestoreOptions
 from partitions.clients.copy.mirror.opening import Opening
 from partitions.clients.copy.mirror.promotion import Promotion
 from partitions.testing.reading import bounds
-from tests.partitions.clients.copy.kit import SECOND_US, mutate, tell
+from tests.kits.clients.copies import SECOND_US, mutate, tell
+from tests.kits.clients.copy_stories import settings_of
 from tests.partitions.clients.copy.pair import everything
-from tests.partitions.clients.copy.stories import settings_of
 
 RETENTION = {"retention.ms": "30000"}
 

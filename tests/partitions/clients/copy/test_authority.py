@@ -28,10 +28,9 @@ from partitions.clients.kafka.configs import ConfigOwnerType
 from partitions.clients.kafka.groups import descriptions, progress, resets
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.clients.copy.kit import committed, mutate
+from tests.kits.clients.copies import committed, mutate, show
 from tests.partitions.clients.copy.pair import PLACE, everything
 from tests.partitions.clients.copy.standby import SECURE, Standby
-from tests.partitions.clients.copy.test_hidden import show
 
 TOPIC, GROUP, LITERAL, PREFIXED, DENY, ALLOW = 2, 3, 3, 4, 2, 3
 DAY, WEEK, MONTH = (str(days * 86_400_000) for days in (1, 7, 30))

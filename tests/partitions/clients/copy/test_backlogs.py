@@ -17,7 +17,7 @@ from partitions.clients.copy.copier import Copier
 from partitions.clients.copy.model import OffsetSpan
 from partitions.clients.kafka import TopicPartition, offsets, topics
 from partitions.testing.reading import bounds, visible
-from tests.partitions.clients.copy.kit import SECOND_US, committed, mutate, tell, values
+from tests.kits.clients.copies import SECOND_US, committed, mutate, tell, values
 
 BOTH = pytest.mark.parametrize("kind", ["backup", "mirror"])
 

@@ -15,19 +15,19 @@ from partitions.clients.copy.copier import Copier, may_lack_tombstones
 from partitions.clients.copy.model import CopyError
 from partitions.clients.kafka import ClientError
 from partitions.testing.logs import quiet_logs
-from tests.partitions.clients.copy import stories
-from tests.partitions.clients.copy.kit import Site, mutate
+from tests.kits.clients import copy_stories
+from tests.kits.clients.copies import Site, mutate
+from tests.kits.soak import first
 from tests.partitions.clients.copy.runs import run_seed
-from tests.soak import first
 
 
 def tell(story):
     with quiet_logs():
-        site = Site(settings=stories.ACLS_ON)
+        site = Site(settings=copy_stories.ACLS_ON)
         site.run(story(site))
 
 
-@pytest.mark.parametrize("story", stories.STORIES, ids=lambda story: story.__name__)
+@pytest.mark.parametrize("story", copy_stories.STORIES, ids=lambda story: story.__name__)
 def test_story(story):
     tell(story)
 
@@ -76,7 +76,7 @@ MUTANTS = [
     "function, right, wrong, name", MUTANTS, ids=[each[0].__qualname__ for each in MUTANTS]
 )
 def test_mutant_is_caught(function, right, wrong, name, monkeypatch):
-    (story,) = [each for each in stories.STORIES if each.__name__.startswith(name)]
+    (story,) = [each for each in copy_stories.STORIES if each.__name__.startswith(name)]
     mutate(monkeypatch, function, right, wrong)
     with pytest.raises((AssertionError, ValueError, pytest.fail.Exception, CopyError, ClientError)):
         tell(story)

@@ -9,7 +9,7 @@ from partitions.clients.copy.mirror.following import MirrorTarget
 from partitions.clients.kafka import Client, ClientError, imports, topics
 from partitions.protocol.errors import ErrorCode
 from partitions.testing.tasks import spawn
-from tests.partitions.clients.copy.kit import Site, mutate, pause, values
+from tests.kits.clients.copies import Site, mutate, pause, values
 
 NAMES = ["a", "b", "c", "d", "e"]
 

@@ -12,7 +12,7 @@ from partitions.clients.kafka import ClientError, configs, delays
 from partitions.clients.kafka.configs import ConfigOwnerType
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.records import Record
-from tests.partitions.clients.copy.kit import mutate, values
+from tests.kits.clients.copies import mutate, values
 from tests.partitions.clients.copy.pair import everything
 from tests.partitions.clients.copy.standby import SECURE, Standby
 

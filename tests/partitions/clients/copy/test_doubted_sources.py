@@ -30,9 +30,9 @@ from partitions.clients.kafka import (
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from partitions.testing.network import address_of
-from tests.partitions.clients.copy.kit import Site, committed, mutate, pause, snapshot, values
+from tests.kits.clients.copies import Site, committed, mutate, pause, snapshot, values
+from tests.kits.clients.copy_stories import ACLS_ON
 from tests.partitions.clients.copy.pair import PLACE, Pair, everything
-from tests.partitions.clients.copy.stories import ACLS_ON
 
 PASSPHRASE = "a passphrase"
 BROKER = configs.ConfigOwnerType.BROKER

@@ -14,11 +14,11 @@ from partitions.clients.copy.mirror.promotion import Promotion
 from partitions.clients.copy.model import AclBinding, TopicSelection, Unprotected
 from partitions.clients.kafka import imports, users
 from partitions.testing.logs import quiet_logs
+from tests.kits.clients.copies import SECOND_US, Site, mutate, secret, values
+from tests.kits.clients.copy_stories import ACLS_ON
 from tests.partitions.clients.copy.acls import create, delete
-from tests.partitions.clients.copy.kit import SECOND_US, Site, mutate, secret, values
 from tests.partitions.clients.copy.pair import everything
 from tests.partitions.clients.copy.standby import SECURE, Standby
-from tests.partitions.clients.copy.stories import ACLS_ON
 
 LITERAL, PREFIXED, DENY, ALLOW, ALL, READ, WRITE = 3, 4, 2, 3, 2, 3, 4
 EVE = AclBinding(2, "t", LITERAL, "User:eve", "*", READ, ALLOW)

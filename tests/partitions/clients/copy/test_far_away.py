@@ -4,7 +4,7 @@ from cli.copying.running import USUAL_CYCLE_S, progress_of
 from partitions.clients.copy.cluster.target import RECHECK_S
 from partitions.clients.copy.mirror.groups import GroupFollower
 from partitions.clients.copy.mirror.promotion import Promotion
-from tests.partitions.clients.copy.kit import pause
+from tests.kits.clients.copies import pause
 from tests.partitions.clients.copy.pair import Pair, everything
 
 

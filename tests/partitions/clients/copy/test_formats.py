@@ -25,7 +25,7 @@ from partitions.protocol.records import (
     split_batches,
     whole,
 )
-from tests.partitions.clients.copy.kit import secret
+from tests.kits.clients.copies import secret
 
 POINT = {
     "version": 1,

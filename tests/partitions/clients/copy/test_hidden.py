@@ -11,7 +11,7 @@ from partitions.clients.copy.mirror.status import status
 from partitions.clients.kafka import CONTROLLER, TopicPartition, offsets, topics
 from partitions.clients.kafka.groups import descriptions
 from partitions.protocol import wire
-from tests.partitions.clients.copy.kit import ACLS, SECOND_US, Site, committed, pause, show, values
+from tests.kits.clients.copies import ACLS, SECOND_US, Site, committed, pause, show, values
 
 PLACE = TopicPartition("t", 0)
 DENY_ALL = {"resource_type": 2, "principal": "User:ANONYMOUS", "host": "*", "operation": 2}

@@ -23,23 +23,16 @@ from partitions.clients.kafka import TopicPartition, offsets, topics
 from partitions.protocol.records import Record
 from partitions.testing.reading import bounds, latest, visible
 from partitions.testing.transactions import SimCommitter
-from tests.partitions.clients.copy import kit
-from tests.partitions.clients.copy.kit import (
-    COMPACTED,
-    SECOND_US,
-    compact,
-    mutate,
-    snapshot,
-    values,
-)
+from tests.kits.clients import copies
+from tests.kits.clients.copies import COMPACTED, SECOND_US, compact, mutate, snapshot, values
+from tests.kits.clients.copy_stories import settings_of
+from tests.partitions.clients.copy.cycles import cycles_of
 from tests.partitions.clients.copy.pair import everything
-from tests.partitions.clients.copy.stories import settings_of
-from tests.partitions.clients.copy.test_rewinds import cycles_of
 
 T0 = TopicPartition("t", 0)
 HOUR_MS = 3_600_000
 BOTH = pytest.mark.parametrize("kind", ["backup", "mirror"])
-tell = partial(kit.tell, settings=kit.BY_TIMESTAMPS)
+tell = partial(copies.tell, settings=copies.BY_TIMESTAMPS)
 
 
 def kinds(done):

@@ -6,7 +6,7 @@ import pytest
 
 from partitions.clients.copy import copier
 from partitions.clients.copy.mirror.promotion import QUIET_S, Promotion
-from tests.partitions.clients.copy.kit import SCHEMAS, Site, pause, values
+from tests.kits.clients.copies import SCHEMAS, Site, pause, values
 from tests.partitions.clients.copy.pair import everything
 
 STEPS_S = 2.5

@@ -10,7 +10,7 @@ from partitions.clients.copy.model import BackupMissing, CopyRefused
 from partitions.clients.kafka import ClientError, imports, offsets, topics
 from partitions.protocol.records import Record, build_batch
 from partitions.testing.reading import visible
-from tests.partitions.clients.copy.kit import SECOND_US, Site, committed, mutate, values
+from tests.kits.clients.copies import SECOND_US, Site, committed, mutate, values
 from tests.partitions.clients.copy.pair import PLACE, Pair, everything
 
 

@@ -20,7 +20,7 @@ from partitions.clients.kafka import ClientError, TopicPartition, offsets
 from partitions.clients.kafka.groups import descriptions
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.internal_topics import CONSUMER_OFFSETS
-from tests.partitions.clients.copy.kit import SECOND_US, committed, mutate, pause, values
+from tests.kits.clients.copies import SECOND_US, committed, mutate, pause, values
 from tests.partitions.clients.copy.pair import PLACE, Pair, everything
 
 FAULT = missing_groups_fault(["g"])

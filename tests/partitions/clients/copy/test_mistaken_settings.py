@@ -16,8 +16,8 @@ from partitions.clients.kafka import ClientError, TopicPartition, configs, offse
 from partitions.protocol.records import Record
 from partitions.testing.logs import quiet_logs
 from partitions.testing.reading import bounds, visible
-from tests.partitions.clients.copy.kit import SECOND_US, Site, committed
-from tests.soak import first
+from tests.kits.clients.copies import SECOND_US, Site, committed
+from tests.kits.soak import first
 
 HOUR_MS = 3_600_000
 POLICY, LIMITS = "cleanup.policy", ("retention.ms", "retention.bytes")

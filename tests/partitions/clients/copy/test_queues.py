@@ -16,7 +16,7 @@ from partitions.clients.kafka.groups.share_consumer import ShareConsumer
 from partitions.clients.tools.admin.queues.lookup import ShareQueue
 from partitions.clients.tools.admin.queues.replay import Replay
 from partitions.protocol.records import Record
-from tests.partitions.clients.copy.kit import Site, mutate, pause, tell
+from tests.kits.clients.copies import Site, mutate, pause, tell
 
 PLACE = TopicPartition("t", 0)
 ACCEPT = 1

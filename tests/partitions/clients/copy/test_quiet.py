@@ -9,11 +9,11 @@ from partitions.clients.copy.model import AclBinding
 from partitions.clients.kafka import cluster, imports, offsets, topics, users
 from partitions.testing.network import address_of
 from partitions.testing.reading import bounds
-from tests.mutants import caught
+from tests.kits.clients.copies import Site, committed, pause, values
+from tests.kits.clients.copy_stories import ACLS_ON, transaction
+from tests.kits.mutants import caught
 from tests.partitions.clients.copy.acls import create, delete
-from tests.partitions.clients.copy.kit import Site, committed, pause, values
 from tests.partitions.clients.copy.pair import PLACE
-from tests.partitions.clients.copy.stories import ACLS_ON, transaction
 
 EVE = AclBinding(2, "t", 3, "User:eve", "*", 3, 3)
 

@@ -19,9 +19,9 @@ from partitions.clients.copy.model import (
 from partitions.clients.kafka import TopicPartition, configs, offsets, topics, users
 from partitions.clients.kafka.configs import ConfigOwnerType
 from partitions.testing.logs import quiet_logs
+from tests.kits.clients.copies import SECOND_US, Site, committed, mutate, values
+from tests.kits.clients.copy_stories import ACLS_ON
 from tests.partitions.clients.copy.acls import create, delete
-from tests.partitions.clients.copy.kit import SECOND_US, Site, committed, mutate, values
-from tests.partitions.clients.copy.stories import ACLS_ON
 
 DENY, ALLOW = 2, 3
 PREFIXED = 4

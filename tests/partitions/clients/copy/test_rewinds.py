@@ -12,14 +12,8 @@ from partitions.object_stores.seam import ObjectStoreUnavailable
 from partitions.protocol.records import Record, build_batch
 from partitions.testing.object_store import Fate
 from partitions.testing.reading import bounds, latest, visible
-from tests.partitions.clients.copy.kit import COMPACTED, compact, mutate, snapshot, tell, values
-
-
-def cycles_of(site, kind, is_running):
-    def new():
-        return getattr(site.process(), kind)()
-
-    return new().cycle if is_running else lambda: new().cycle()
+from tests.kits.clients.copies import COMPACTED, compact, mutate, snapshot, tell, values
+from tests.partitions.clients.copy.cycles import cycles_of
 
 
 async def same_values_again(site, kind, is_running, count):

@@ -22,10 +22,9 @@ from partitions.protocol.errors import ErrorCode
 from partitions.protocol.records import Record
 from partitions.protocol.schemas import records as registry_records
 from partitions.testing.reading import visible
-from tests.partitions.clients.copy.kit import COMPACTED, committed, mutate, values
+from tests.kits.clients.copies import COMPACTED, committed, mutate, show, values
 from tests.partitions.clients.copy.pair import PLACE, everything
 from tests.partitions.clients.copy.standby import SECURE, Standby
-from tests.partitions.clients.copy.test_hidden import show
 
 
 def test_a_topic_that_is_not_mirrored_blocks_unless_it_is_left_out():

@@ -9,7 +9,7 @@ from partitions.clients.copy.model import JOURNAL, CopyFaultKind
 from partitions.clients.kafka import topics
 from partitions.protocol.records import Record
 from partitions.testing.reading import bounds, latest, visible
-from tests.partitions.clients.copy.kit import COMPACTED, mutate
+from tests.kits.clients.copies import COMPACTED, mutate
 from tests.partitions.clients.copy.pair import everything
 from tests.partitions.clients.copy.standby import Standby
 

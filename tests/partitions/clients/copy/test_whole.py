@@ -19,8 +19,8 @@ from partitions.clients.copy.mirror.promotion import Promotion
 from partitions.clients.copy.model import TopicSelection
 from partitions.clients.kafka import CONTROLLER, TopicPartition, offsets, topics, users
 from partitions.protocol import wire
-from tests.partitions.clients.copy.kit import ACLS, SECOND_US, mutate, show, tell, values
-from tests.partitions.clients.copy.stories import transaction
+from tests.kits.clients.copies import ACLS, SECOND_US, mutate, show, tell, values
+from tests.kits.clients.copy_stories import transaction
 
 OPEN_ACLS = ACLS | {"allow.everyone.if.no.acl.found": "true"}
 TOPIC, CLUSTER = 2, 4

@@ -29,7 +29,7 @@ from partitions.clients.kafka.trio_sockets import TrioSockets
 from partitions.protocol import wire
 from partitions.testing import SimCluster
 from partitions.testing.command import SimCommand
-from tests.partitions.clients.kafka.kit import PATIENCE_S, server
+from tests.kits.clients.kafka import PATIENCE_S, server
 
 READ = wire.describe_groups.DescribeGroupsRequest(groups=["g"])
 WRITE = wire.delete_groups.DeleteGroupsRequest(groups_names=["g"])

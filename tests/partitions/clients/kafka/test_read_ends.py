@@ -9,7 +9,7 @@ from partitions.clients.kafka.ranges import TimeRange
 from partitions.clients.kafka.read_ends import await_final_records
 from partitions.testing import SimCluster
 from partitions.testing.logs import quiet_logs
-from tests.partitions.kit import TIME_MS, batch_of
+from tests.kits.sim.clusters import TIME_MS, batch_of
 
 AT = TopicPartition("t", 0)
 PATIENCE_S = 20

@@ -13,7 +13,7 @@ from partitions.clients.kafka.reader import (
 )
 from partitions.clients.kafka.sockets import run
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.clients.kafka.scripted import FOLLOWER, LEADER, ScriptedKafka
+from tests.kits.clients.scripted import FOLLOWER, LEADER, ScriptedKafka
 
 AT = TopicPartition("t", 0)
 

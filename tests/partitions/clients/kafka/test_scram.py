@@ -4,7 +4,7 @@ import pytest
 
 from metadata.cluster.scram_credentials import ScramMechanism
 from partitions.clients.kafka.security.scram import FalseServer, authenticate
-from tests.partitions.broker.security.sasl.test_scram import CHALLENGE, FINAL, FIRST, SIGNATURE
+from tests.partitions.broker.security.sasl.scram_example import CHALLENGE, FINAL, FIRST, SIGNATURE
 
 NONCE = "rOprNGfwEbeRWgbNEkqO"
 

@@ -10,7 +10,7 @@ from partitions.clients.kafka.security.authentication import Password
 from partitions.clients.kafka.sockets import Sockets
 from partitions.clients.kafka.trio_sockets import TrioSockets
 from partitions.protocol import wire
-from tests.partitions.clients.kafka.kit import server
+from tests.kits.clients.kafka import server
 
 WRITE = wire.delete_groups.DeleteGroupsRequest(groups_names=["g"])
 LOGIN = ["SASL_HANDSHAKE", "SASL_AUTHENTICATE"]

@@ -11,8 +11,8 @@ from partitions.clients.kafka.sockets import Sockets, run
 from partitions.clients.tools import notices
 from partitions.protocol import wire
 from partitions.protocol.wire.messages import message_classes
-from tests.live.waiting import wait_for
-from tests.partitions.clients.tools.admin.test_security import PATIENCE_S, server
+from tests.kits.clients.kafka import PATIENCE_S, server
+from tests.kits.live.waiting import wait_for
 
 
 def respond(connection: socket.socket) -> None:

@@ -13,7 +13,8 @@ from partitions.clients.kafka import NO_RETRY, Client, ClientError, FailureStage
 from partitions.clients.kafka.security import Security
 from partitions.clients.kafka.trio_sockets import TrioSockets
 from partitions.protocol import wire
-from tests.partitions.clients.tools.admin.test_security import AUTHORITY, PATIENCE_S, server, tls
+from tests.kits.clients.kafka import PATIENCE_S, server
+from tests.kits.clients.tls_server import AUTHORITY, tls
 
 ASK = wire.api_versions.ApiVersionsRequest()
 

@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 from partitions.clients.registry import admission, formats
-from tests.partitions.clients.registry.formats.kit import record
+from tests.kits.clients.schema_formats import record
 
 SCHEMAS = {
     "AVRO": lambda kind: json.dumps(record(a=(["null", kind], None)) if kind else record()),

@@ -21,7 +21,7 @@ from partitions.protocol.schemas.records import SchemaValue
 from partitions.protocol.schemas.state import RegistryState
 from partitions.testing import SimCluster
 from partitions.testing.logs import quiet_logs
-from tests.partitions.clients.registry.kit import (
+from tests.kits.clients.registry import (
     COMPACTED_SOON,
     SECOND_US,
     TOPIC,
@@ -30,8 +30,8 @@ from tests.partitions.clients.registry.kit import (
     mirror,
     started,
 )
-from tests.partitions.clients.registry.runs import history_of
-from tests.soak import first
+from tests.kits.clients.registry_runs import history_of
+from tests.kits.soak import first
 
 
 @pytest.fixture(autouse=True)

@@ -4,7 +4,7 @@ import pytest
 
 from metadata.cluster.settings.schemas import RECORD_NAME, TOPIC_NAME, TOPIC_RECORD_NAME
 from partitions.protocol.schemas.membership import belongs
-from tests.partitions.clients.registry.test_state import after, record, schema
+from tests.partitions.clients.registry.records import after, record, schema
 
 
 def test_by_the_topics_name() -> None:

@@ -16,8 +16,8 @@ from partitions.protocol.schemas import foreign
 from partitions.protocol.schemas.records import SchemaReference, SchemaValue
 from partitions.protocol.schemas.state import RegistryState
 from partitions.testing.logs import quiet_logs
-from tests.partitions.clients.registry.kit import TOPIC, Instance, mirror, started
-from tests.partitions.clients.registry.test_state import after, numbers, record, schema
+from tests.kits.clients.registry import TOPIC, Instance, mirror, started
+from tests.partitions.clients.registry.records import after, numbers, record, schema
 
 
 @pytest.fixture(autouse=True, scope="module")

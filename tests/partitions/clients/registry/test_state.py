@@ -1,7 +1,6 @@
 """Records as Confluent's registry writes them, also old, rare and broken ones."""
 
 import hashlib
-import json
 
 import pytest
 from hypothesis import given
@@ -12,27 +11,7 @@ from partitions.protocol.records import Record
 from partitions.protocol.schemas import records
 from partitions.protocol.schemas.records import Metadata, SchemaReference, SchemaValue
 from partitions.protocol.schemas.state import RegistryState
-
-
-def record(kind: str, value: object, **key: object) -> Record:
-    data = value if value is None or isinstance(value, bytes) else json.dumps(value).encode()
-    return Record(key=json.dumps({"keytype": kind, **key, "magic": 0}).encode(), value=data)
-
-
-def schema(subject: str, version: int, schema_id: int, **more: object) -> Record:
-    value = {"subject": subject, "version": version, "id": schema_id, "schema": f'"{schema_id}"'}
-    return record("SCHEMA", value | more, subject=subject, version=version)
-
-
-def after(*applied: Record) -> RegistryState:
-    state = RegistryState()
-    for each in applied:
-        state.apply(each)
-    return state
-
-
-def numbers(state: RegistryState, subject: str, **options: bool) -> list[int]:
-    return [each.number for each in state.versions(subject, **options)]
+from tests.partitions.clients.registry.records import after, numbers, record, schema
 
 
 def test_keys_and_values_are_confluents_byte_for_byte() -> None:

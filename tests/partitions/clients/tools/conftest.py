@@ -1,5 +1,5 @@
 """Many operations are tested through their commands, so these tests have the same fixtures."""
 
-from tests.cli.conftest import mock, quiet, quorate, simulated
+from tests.kits.cli.runner import mock, quiet, quorate, simulated
 
 __all__ = ["mock", "quiet", "quorate", "simulated"]

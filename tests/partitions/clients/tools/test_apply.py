@@ -18,7 +18,7 @@ from partitions.clients.tools.apply.declarations import ApplyStep, Difference
 from partitions.clients.tools.errors import Failed
 from partitions.clients.tools.notices import ProgressReporter
 from partitions.protocol.errors import ErrorCode
-from tests.cli.simulated_groups import Broker
+from tests.kits.cli.simulated_groups import Broker
 
 FILE = """
 [rooms."delay.orders"]

@@ -21,8 +21,8 @@ from partitions.clients.tools.errors import Failed
 from partitions.clients.tools.librdkafka import clients
 from partitions.clients.tools.librdkafka.clients import told
 from partitions.protocol.errors import ErrorCode
-from tests.cli.conftest import Runner
-from tests.cli.mock_cluster import BROKERS, PARTITIONS, MockCluster
+from tests.kits.cli.mock_cluster import BROKERS, PARTITIONS, MockCluster
+from tests.kits.cli.runner import Runner
 
 LOOKS = (("topic", "list"), ("cluster", "status"))
 

@@ -15,7 +15,7 @@ from partitions.protocol.records import (
     read_columns,
 )
 from raftlog.types import Buffer
-from tests.partitions.protocol.records.test_latest_values import some_records
+from tests.partitions.protocol.records.drawn_records import some_records
 
 
 @pytest.mark.parametrize("codec", list(Codec))

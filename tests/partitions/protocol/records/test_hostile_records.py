@@ -25,7 +25,7 @@ from partitions.protocol.records import (
     validate_batch,
 )
 from partitions.protocol.records.record import read_varint, write_varint
-from tests.own_process import in_own_process
+from tests.kits.own_process import in_own_process
 
 CODECS = [Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD]
 LIMIT = 1 << 20

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 from partitions.protocol.wire.schema import FIXED, LENGTH_CODE, WireField, WireSchema
 from partitions.protocol.wire.varints import write_uvarint
-from tests.partitions.protocol.wire.bodies import schema_of
+from tests.kits.broker.bodies import schema_of
 
 
 class Length(NamedTuple):

@@ -5,7 +5,7 @@ import pytest
 from partitions.protocol import wire
 from partitions.protocol.wire import ApiKey, error_finder
 from partitions.protocol.wire.schema import load_index, load_schema
-from tests.partitions.protocol.wire.bodies import classes_of
+from tests.kits.broker.bodies import classes_of
 
 
 def test_those_of_partitions_are_found_in_order() -> None:

@@ -13,9 +13,9 @@ from partitions.protocol.wire import ApiKey, MalformedFrame, UnsupportedApi
 from partitions.protocol.wire.encoding import compile_encoder
 from partitions.protocol.wire.schema import WireSchema, load_schema
 from partitions.protocol.wire.varints import read_uvarint, skip_tags, write_uvarint
-from tests.own_process import in_own_process
+from tests.kits.broker.bodies import classes_of
+from tests.kits.own_process import in_own_process
 from tests.partitions.protocol.wire import oracle
-from tests.partitions.protocol.wire.bodies import classes_of
 
 
 def head(key: int, version: int, *, flexible: bool) -> bytes:

@@ -20,9 +20,9 @@ from partitions.testing import ProducerIdentity, SimCluster
 from partitions.testing.client import RETRY
 from partitions.testing.copies import check_copies, settle
 from partitions.testing.transactions import VERSIONS_2, SimCommitter, TransactionalProducer
-from tests.partitions.broker.api.streams_groups.kit import heartbeat_request
-from tests.partitions.protocol.wire.bodies import classes_of
-from tests.partitions.sim.bounds.cases import Settings
+from tests.kits.broker.bodies import classes_of
+from tests.kits.broker.streams_groups import heartbeat_request
+from tests.kits.sim.bounds import Settings
 
 PLAIN, KEYED, QUEUE = "plain", "keyed", "t"
 KEYS = 4

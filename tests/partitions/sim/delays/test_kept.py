@@ -9,7 +9,7 @@ from partitions.broker.delays.delivery import PartitionDelivery
 from partitions.broker.delays.kept import FirstKept
 from partitions.clients.kafka import ClientError, delays
 from partitions.protocol.records import Record
-from tests.partitions.sim.test_delay_topics import Scene, after
+from tests.partitions.sim.delay_topics import Scene, after
 
 pytestmark = pytest.mark.sim
 SMALL, USUAL = {"max.message.bytes": "500"}, {"max.message.bytes": None}

@@ -5,8 +5,8 @@ import pytest
 from partitions.clients.kafka import ClientError, topics
 from partitions.protocol.records import Codec, Record
 from partitions.protocol.schemas.records import SchemaValue, schema
-from tests.partitions.clients.registry.kit import mirror
-from tests.partitions.sim.test_delay_topics import Scene, after
+from tests.kits.clients.registry import mirror
+from tests.partitions.sim.delay_topics import Scene, after
 
 pytestmark = pytest.mark.sim
 CHECKS = {"confluent.value.schema.validation": "true"}

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from partitions.broker.delays.index import limits
-from tests.partitions.sim.test_delay_topics import Scene, after
+from tests.partitions.sim.delay_topics import Scene, after
 
 pytestmark = pytest.mark.sim
 

@@ -6,7 +6,7 @@ import pytest
 
 from partitions.broker.api.admin.delays import copies
 from partitions.clients.kafka import ClientError, TopicPartition, delays, imports, results
-from tests.partitions.sim.test_delay_topics import Scene, after
+from tests.partitions.sim.delay_topics import Scene, after
 
 pytestmark = pytest.mark.sim
 ORIGINAL, COPY = TopicPartition("r", 0), TopicPartition("copy", 0)

@@ -16,7 +16,7 @@ from partitions.broker.delays.index import limits
 from partitions.clients.kafka import ClientError
 from partitions.protocol.records import Codec, Record, split_batches
 from raftlog.boundary import PeriodicTask
-from tests.partitions.sim.test_delay_topics import DELAY_TOPIC, Scene, after
+from tests.partitions.sim.delay_topics import DELAY_TOPIC, Scene, after
 
 pytestmark = pytest.mark.sim
 

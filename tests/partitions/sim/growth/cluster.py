@@ -9,7 +9,7 @@ from partitions.testing import SimCluster
 from partitions.testing import broker as simulated
 from raftlog.testing.reactor import VirtualProcess
 from raftlog.testing.streams import Stream
-from tests.growth import StepMeter, uncounted
+from tests.kits.growth import StepMeter, uncounted
 
 SECOND_US = 1_000_000
 LINES_PER_US = 5

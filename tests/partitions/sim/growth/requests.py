@@ -10,9 +10,9 @@ from partitions.protocol import wire
 from partitions.protocol.records import Record, build_batch
 from partitions.protocol.wire import ApiKey
 from raftlog.time_slices import slices
+from tests.kits.broker.bodies import classes_of
+from tests.kits.broker.streams_groups import heartbeat_request, topology
 from tests.partitions.broker.api import ordinary
-from tests.partitions.broker.api.streams_groups.kit import heartbeat_request, topology
-from tests.partitions.protocol.wire.bodies import classes_of
 from tests.partitions.sim.growth.cluster import KINDS, PARTITIONS, SECOND_US, SESSION_MS
 
 TOPIC_FIELDS = ("name", "topic", "topic_name")

@@ -7,7 +7,7 @@ import pytest
 from partitions.broker.replicas.assignments import AssignedReplicas
 from partitions.testing.logs import quiet_logs
 from raftlog.engine.network import links
-from tests.growth import assert_flat
+from tests.kits.growth import assert_flat
 from tests.partitions.sim.growth import cluster as metered
 from tests.partitions.sim.growth.cluster import SECOND_US, SETTINGS, MeteredCluster
 

@@ -14,7 +14,7 @@ from partitions.clients.tools.admin import delays
 from partitions.clients.tools.admin.queues import lookup
 from partitions.clients.tools.admin.tiering import states
 from partitions.testing.logs import quiet_logs
-from tests.growth import lines_run
+from tests.kits.growth import lines_run
 from tests.partitions.sim.growth.cluster import LINES_PER_US
 from tests.partitions.sim.growth.features import PARTITIONS, FeatureCluster, jobs
 

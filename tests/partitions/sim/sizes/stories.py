@@ -11,8 +11,8 @@ from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.wire import ApiKey, Message
 from partitions.testing.network import address_of
-from tests.partitions.broker.api.streams_groups import kit as streams
-from tests.partitions.protocol.wire.bodies import classes_of
+from tests.kits.broker import streams_groups as streams
+from tests.kits.broker.bodies import classes_of
 
 TOPIC = "t"
 NO_SUCH_GROUP = (ErrorCode.INVALID_GROUP_ID, ErrorCode.GROUP_ID_NOT_FOUND)

@@ -28,8 +28,8 @@ from partitions.clients.kafka import (
 from partitions.clients.kafka.configs import ConfigOwnerType
 from partitions.object_stores import seam
 from partitions.protocol import wire
-from partitions.protocol.records import Record, build_batch, iter_records, split_batches
 from partitions.protocol.records import compression as codecs
+from partitions.protocol.records import iter_records, split_batches
 from partitions.protocol.records.scan import SCANNED_BYTES_MAX
 from partitions.protocol.wire import encoding
 from partitions.testing import SimCluster
@@ -40,12 +40,12 @@ from raftlog.engine import references, snapshot_transfer, wal_sync
 from raftlog.engine.pacing import log_reads
 from raftlog.wal import format as wal_format
 from raftlog.wal import replay, scan
-from tests.partitions.sim.test_large_data import run
-from tests.waiting import run_until
+from tests.kits.sim.sized_batches import KIB, MIB, sized
+from tests.kits.waiting import run_until
+from tests.partitions.sim.compacted_replicas import run
 
 pytestmark = pytest.mark.sim
 
-KIB, MIB = 1024, 1024 * 1024
 REFERENCE_BYTES = 32 * KIB
 WAL_SEGMENT_BYTES = int(simulated.SETTINGS["wal.part.bytes"])
 THRESHOLDS = sorted(
@@ -113,16 +113,6 @@ KINDS = {
     "tiered": {ENABLE: "true", "local.retention.ms": "1000"},
 }
 TOPIC = "sized"
-
-
-def sized(size, key, time_ms, random):
-    """A batch of exactly `size` bytes. The key's length makes up for longer lengths."""
-    value = random.randbytes(size - 90)
-    for length in range(4, 30):
-        record = Record(key=key.ljust(length), value=value, timestamp=time_ms)
-        if len(data := build_batch([record], base_timestamp=time_ms)) == size:
-            return bytes(data), record
-    return sized(size + 1, key, time_ms, random)  # No batch of one record has this size.
 
 
 class Walk:

@@ -11,11 +11,11 @@ from metadata.cluster.settings.definition import STORED_BYTES_MAX
 from partitions.testing import SimCluster
 from raftlog.disk.peer_addresses import read_addresses, write_addresses
 from raftlog.types import EntryKind
-from tests.partitions.kit import batch_of
+from tests.kits.sim.clusters import batch_of
+from tests.kits.waiting import run_until
+from tests.partitions.sim.compacted_replicas import run
 from tests.partitions.sim.sizes import stories
 from tests.partitions.sim.sizes.stories import STORIES, TOPIC, Teller, everything
-from tests.partitions.sim.test_large_data import run
-from tests.waiting import run_until
 
 pytestmark = pytest.mark.sim
 

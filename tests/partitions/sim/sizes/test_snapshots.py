@@ -17,8 +17,14 @@ from partitions.broker.storage.states.producers import BATCHES_KEPT, KeptBatch, 
 from partitions.protocol.log_config import LogConfig
 from raftlog.engine import snapshot_transfer
 from raftlog.types import Configuration, LogPosition, ReplicaId, SnapshotMeta
-from tests.partitions.sim.test_compacted_followers import caught_up, compact_on, records, replica_of
-from tests.partitions.sim.test_large_data import one_away, run
+from tests.partitions.sim.compacted_replicas import (
+    caught_up,
+    compact_on,
+    one_away,
+    records,
+    replica_of,
+    run,
+)
 
 pytestmark = pytest.mark.sim
 

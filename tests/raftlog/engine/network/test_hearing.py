@@ -1,15 +1,11 @@
 """What a leader shows clients without asking the others first: only while nobody else can lead."""
 
 from raftlog.types import Role
-from tests.raftlog.engine.rig import Node, Rig
+from tests.raftlog.engine.network.hearing import trusts_the_clock
+from tests.raftlog.engine.rig import Rig
 
 SENT_S = 0.0001
 """A call to campaign has left, and has not arrived yet."""
-
-
-def trusts_the_clock(node: Node, group: int = 1) -> bool:
-    reach, now = node.engine.reachability, node.engine.reactor.now_us()
-    return reach.hears_all(now) or not reach.unheard([node.group(group)], now)
 
 
 def test_a_leader_that_called_on_another_and_is_cut_off_trusts_no_clock() -> None:

@@ -4,7 +4,7 @@ import pytest
 
 from raftlog.engine.network import links, peer
 from raftlog.types import EntryKind, Role
-from tests.raftlog.engine.network.test_hearing import trusts_the_clock
+from tests.raftlog.engine.network.hearing import trusts_the_clock
 from tests.raftlog.engine.rig import TIMING, Node, Rig
 
 GROUPS = 12

@@ -13,7 +13,7 @@ from metadata.store.etcd.messages import (
     RangeResponse,
     WatchResponse,
 )
-from tests.metadata.store.etcd.gateway.client import (
+from tests.kits.store.gateway_client import (
     STREAM,
     VERSION,
     GatewayClient,

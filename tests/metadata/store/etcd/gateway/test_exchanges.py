@@ -14,7 +14,7 @@ import pytest
 from metadata.store.etcd import messages
 from metadata.store.etcd.call import GrpcStatus
 from metadata.store.etcd.gateway.json_messages import read
-from tests.metadata.store.etcd.gateway.client import METHODS, GatewayClient, Started, chunk
+from tests.kits.store.gateway_client import METHODS, GatewayClient, Started, chunk
 
 HEADS = {
     "patroni": (

@@ -14,7 +14,7 @@ from metadata.store.etcd.call import (
 from metadata.store.etcd.grpc import calls
 from metadata.store.etcd.grpc.frames import DATA, END_STREAM, HEADERS, RST_STREAM, frame
 from metadata.store.etcd.messages import PutRequest, PutResponse, WatchRequest, WatchResponse
-from tests.metadata.store.etcd.grpc.client import (
+from tests.kits.store.grpc_client import (
     PUT,
     SNAPSHOT,
     START,

@@ -32,7 +32,7 @@ from metadata.store.etcd.grpc.frames import (
     window_update,
 )
 from metadata.store.etcd.messages import PutRequest, PutResponse, WatchRequest
-from tests.metadata.store.etcd.grpc.client import (
+from tests.kits.store.grpc_client import (
     FIELDS,
     PUT,
     START,

@@ -21,7 +21,7 @@ from metadata.store.etcd.grpc.frames import (
     window_update,
 )
 from metadata.store.etcd.messages import SnapshotRequest, SnapshotResponse, WatchRequest
-from tests.metadata.store.etcd.grpc.client import (
+from tests.kits.store.grpc_client import (
     SNAPSHOT,
     START,
     WATCH,

@@ -14,15 +14,7 @@ from metadata.store.etcd.grpc.frames import (
     window_update,
 )
 from metadata.store.etcd.messages import PutRequest, PutResponse, WatchRequest, WatchResponse
-from tests.metadata.store.etcd.grpc.client import (
-    PUT,
-    START,
-    WATCH,
-    GrpcClient,
-    Started,
-    data,
-    headers,
-)
+from tests.kits.store.grpc_client import PUT, START, WATCH, GrpcClient, Started, data, headers
 
 
 def reply(started: Started) -> None:

@@ -8,7 +8,7 @@ from metadata.store.etcd.client_urls import ClientUrls
 from metadata.store.etcd.services.backend import EtcdBackend
 from metadata.store.etcd.services.table import methods_of
 from raftlog.types import Buffer
-from tests.metadata.store.virtual import VirtualStore
+from tests.kits.store.virtual import VirtualStore
 
 
 class VirtualCall(EtcdCall):

@@ -9,8 +9,8 @@ from metadata.store.etcd.call import OK, GrpcStatus
 from metadata.store.etcd.messages import WatchCreateRequest
 from metadata.store.etcd.services import watches
 from metadata.store.values import StoreLimits
+from tests.kits.store.virtual import VirtualStore
 from tests.metadata.store.etcd.services.client import EtcdClient, VirtualCall
-from tests.metadata.store.virtual import VirtualStore
 
 
 def test_a_lock_in_a_full_store_is_refused() -> None:

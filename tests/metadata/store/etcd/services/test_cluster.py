@@ -5,8 +5,8 @@ import pytest
 from metadata.store.auth.changes import AuthErrorReason
 from metadata.store.etcd import errors
 from metadata.store.values import StoreLimits
+from tests.kits.store.virtual import VirtualStore
 from tests.metadata.store.etcd.services.client import EtcdClient
-from tests.metadata.store.virtual import VirtualStore
 
 
 @pytest.fixture(scope="module")

@@ -5,7 +5,7 @@ from urllib.parse import parse_qs
 from metadata.store.etcd.gateway.connection import HttpPage
 from metadata.store.etcd.services.backend import EtcdBackend
 from metadata.store.etcd.services.health import probes_of
-from tests.metadata.store.virtual import VirtualStore
+from tests.kits.store.virtual import VirtualStore
 
 
 def test_a_member_without_a_majority_is_alive_but_not_ready() -> None:

@@ -14,8 +14,8 @@ from metadata.store.etcd.messages import (
     TxnRequest,
 )
 from metadata.store.operations import KEY_BYTES_MAX, NESTED_MAX, VALUE_BYTES_MAX
+from tests.kits.store.virtual import VirtualStore
 from tests.metadata.store.etcd.services.client import EtcdClient
-from tests.metadata.store.virtual import VirtualStore
 
 
 @pytest.fixture(scope="module")

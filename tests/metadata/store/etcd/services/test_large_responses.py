@@ -15,9 +15,9 @@ from metadata.store.etcd.services.requests import txn_of
 from metadata.store.etcd.services.responses import txn_response
 from metadata.store.state.keyspace import Keyspace
 from metadata.store.state.transactions import perform
+from tests.kits.own_process import in_own_process
+from tests.kits.store.virtual import VirtualStore
 from tests.metadata.store.etcd.services.client import EtcdClient
-from tests.metadata.store.virtual import VirtualStore
-from tests.own_process import in_own_process
 
 ALL: dict[str, Any] = {"key": b"k", "range_end": b"l"}
 

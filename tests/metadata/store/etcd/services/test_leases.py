@@ -4,8 +4,8 @@ import pytest
 
 from metadata.store.etcd import errors
 from metadata.store.operations import TTL_SECONDS_MAX
+from tests.kits.store.virtual import VirtualStore
 from tests.metadata.store.etcd.services.client import EtcdClient
-from tests.metadata.store.virtual import VirtualStore
 
 
 @pytest.fixture(scope="module")

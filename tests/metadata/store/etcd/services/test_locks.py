@@ -5,8 +5,8 @@ from itertools import pairwise
 import pytest
 
 from metadata.store.etcd import errors
+from tests.kits.store.virtual import VirtualStore
 from tests.metadata.store.etcd.services.client import EtcdClient
-from tests.metadata.store.virtual import VirtualStore
 
 
 @pytest.fixture(scope="module")

@@ -5,8 +5,8 @@ import pytest
 from metadata.store.etcd.errors import TIMED_OUT, TOO_MANY_REQUESTS
 from metadata.store.etcd.snapshots import read
 from metadata.store.snapshots import IDLE_US, OPEN_MAX
+from tests.kits.store.virtual import VirtualStore
 from tests.metadata.store.etcd.services.client import EtcdClient, VirtualCall
-from tests.metadata.store.virtual import VirtualStore
 
 
 @pytest.fixture

@@ -16,8 +16,8 @@ from metadata.store.etcd.services import watches
 from metadata.store.state.keyspace import Keyspace
 from metadata.store.state.past_deletions import PREFIXES_MAX, PastDeletions
 from metadata.store.values import StoreLimits
+from tests.kits.store.virtual import VirtualStore
 from tests.metadata.store.etcd.services.client import EtcdClient, VirtualCall
-from tests.metadata.store.virtual import VirtualStore
 
 
 @pytest.fixture(scope="module")

@@ -10,8 +10,8 @@ from partitions.broker.api import ControllerReply, ItemOutcome
 from partitions.broker.security import Operation
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import Denying, FakeServices
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import Denying, FakeServices
 
 A, J, D = wire.alter_configs, wire.incremental_alter_configs, wire.describe_configs
 TOPIC, BROKER, LOGGER = 2, 4, 8

@@ -16,13 +16,13 @@ from partitions.broker.security import Operation
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.wire import ApiKey
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.data.test_fetch_sessions import Consumer
-from tests.partitions.broker.api.fakes import Denying, FakeServices
-from tests.partitions.broker.api.requests import batch, fetch, produce
-from tests.partitions.broker.api.security.test_authentication import Broker, authenticate
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import Denying, FakeServices
+from tests.kits.broker.requests import batch, fetch, produce
+from tests.partitions.broker.api.data.fetch_sessions import Consumer
+from tests.partitions.broker.api.security.logins import Broker, authenticate
 from tests.partitions.broker.api.share_groups.kit import Member, sharing
-from tests.partitions.broker.server.test_throttling import limit
+from tests.partitions.broker.server.quotas import limit
 
 SECOND_US = 1_000_000
 BATCH = batch(value=bytes(1000))

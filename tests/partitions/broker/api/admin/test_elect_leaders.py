@@ -13,8 +13,8 @@ from partitions.broker.replicas.leadership_transfers import (
 from partitions.broker.security import CLUSTER, Operation
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import Denying, FakeServices
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import Denying, FakeServices
 
 E = wire.elect_leaders
 

@@ -9,8 +9,8 @@ from partitions.broker.loggers import LEVELS, NAMES, REQUESTS, Loggers
 from partitions.broker.security import Operation
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import Denying, FakeServices
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import Denying, FakeServices
 
 A, D, J, L = (
     wire.alter_configs,

@@ -9,8 +9,8 @@ from partitions.broker.security import Operation
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from raftlog.boundary import watching
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import AllowNothing, Denying, FakeServices
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import AllowNothing, Denying, FakeServices
 
 C, D, P = wire.create_topics, wire.delete_topics, wire.create_partitions
 DONE = ItemOutcome(ErrorCode.NONE)

@@ -4,8 +4,8 @@ import pytest
 
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
 
 M = wire.update_features
 

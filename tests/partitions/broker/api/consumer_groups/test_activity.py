@@ -4,8 +4,8 @@ import pytest
 
 from partitions.broker.api.consumer_groups.connections import MEMBERS_MAX, MemberConnections
 from partitions.protocol import wire
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.groupkit import (
+from tests.kits.broker.client import Client
+from tests.kits.broker.groups import (
     MEMBER,
     ask,
     consumer_group_records,

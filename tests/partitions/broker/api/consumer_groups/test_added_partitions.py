@@ -15,7 +15,7 @@ from partitions.broker.coordinators.groups.records import (
 )
 from partitions.broker.coordinators.groups.settings import CoordinatorSettings
 from partitions.protocol import wire
-from tests.partitions.broker.api.groupkit import (
+from tests.kits.broker.groups import (
     ask,
     commit_request,
     consumer_group_records,

@@ -7,8 +7,8 @@ import pytest
 from partitions.broker.coordinators.groups.records import OffsetKey
 from partitions.broker.coordinators.runtime.appending import Appender
 from partitions.protocol import wire
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.groupkit import (
+from tests.kits.broker.client import Client
+from tests.kits.broker.groups import (
     ask,
     commit_request,
     coordinating,

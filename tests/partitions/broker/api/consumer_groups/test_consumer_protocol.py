@@ -19,9 +19,9 @@ from partitions.broker.coordinators.groups.settings import (
 from partitions.broker.security import Operation, Resource
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode, KafkaError
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import AllowNothing, FakeServices
-from tests.partitions.broker.api.groupkit import (
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import AllowNothing, FakeServices
+from tests.kits.broker.groups import (
     MEMBER,
     SESSION_MS,
     ask,
@@ -34,33 +34,15 @@ from tests.partitions.broker.api.groupkit import (
     group_record,
     offset_record,
 )
-from tests.partitions.broker.api.transactionkit import (
+from tests.kits.broker.transactions import (
     OPEN,
     coordinate,
     transaction_record,
     transaction_requests,
 )
+from tests.partitions.broker.api.consumer_groups.heartbeats import beat_request, join_request
 
-M = wire.consumer_group_heartbeat
 DAY_US = 24 * 3600 * 1_000_000
-
-
-def join_request(group: str = "new", member: str = "one", **fields: Any) -> Any:
-    values = {
-        "group_id": group,
-        "member_id": member,
-        "member_epoch": 0,
-        "rebalance_timeout": SESSION_MS,
-        "subscribed_topic_names": ["t"],
-        "topic_partitions": [],
-        **fields,
-    }
-    return M.ConsumerGroupHeartbeatRequest(**values)
-
-
-def beat_request(epoch: int, member: str = MEMBER, **fields: Any) -> Any:
-    values = {"group_id": "new", "topic_partitions": None, **fields}
-    return M.ConsumerGroupHeartbeatRequest(member_id=member, member_epoch=epoch, **values)
 
 
 def partitions(answer: Any) -> list[int]:

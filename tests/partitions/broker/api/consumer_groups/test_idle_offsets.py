@@ -10,7 +10,7 @@ from partitions.broker.coordinators.groups.settings import CoordinatorSettings
 from partitions.broker.coordinators.runtime.coordinator import CoordinatorState
 from partitions.broker.ops.groups import _offsets_of
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.groupkit import (
+from tests.kits.broker.groups import (
     ask,
     commit_request,
     coordinating,

@@ -15,9 +15,9 @@ from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode, KafkaError
 from partitions.protocol.internal_topics import CONSUMER_OFFSETS
 from partitions.protocol.records import Record
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import AllowNothing, FakeServices
-from tests.partitions.broker.api.groupkit import (
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import AllowNothing, FakeServices
+from tests.kits.broker.groups import (
     MEMBER,
     SESSION_MS,
     ask,

@@ -14,9 +14,10 @@ from partitions.broker.storage import TransactionEnd
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode, KafkaError
 from partitions.protocol.internal_topics import CONSUMER_OFFSETS
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import Denying, FakeReplica, FakeServices
-from tests.partitions.broker.api.groupkit import (
+from tests.kits.broker.bodies import classes_of
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import Denying, FakeReplica, FakeServices
+from tests.kits.broker.groups import (
     SUBSCRIPTION,
     ask,
     commit_request,
@@ -26,7 +27,7 @@ from tests.partitions.broker.api.groupkit import (
     group_record,
     offset_record,
 )
-from tests.partitions.broker.api.transactionkit import (
+from tests.kits.broker.transactions import (
     EPOCH,
     OPEN,
     PRODUCER,
@@ -34,7 +35,6 @@ from tests.partitions.broker.api.transactionkit import (
     transaction_record,
     transaction_requests,
 )
-from tests.partitions.protocol.wire.bodies import classes_of
 
 F = wire.offset_fetch
 

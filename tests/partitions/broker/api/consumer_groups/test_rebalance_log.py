@@ -16,12 +16,8 @@ from partitions.broker.coordinators.groups.rebalances import (
 )
 from partitions.protocol import wire
 from raftlog.logs import WINDOW_US
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.consumer_groups.test_consumer_protocol import (
-    beat_request,
-    join_request,
-)
-from tests.partitions.broker.api.groupkit import (
+from tests.kits.broker.client import Client
+from tests.kits.broker.groups import (
     MEMBER,
     SESSION_MS,
     SUBSCRIPTION,
@@ -30,6 +26,7 @@ from tests.partitions.broker.api.groupkit import (
     go_on,
     group_record,
 )
+from tests.partitions.broker.api.consumer_groups.heartbeats import beat_request, join_request
 from tests.partitions.broker.api.share_groups.kit import GROUP, heartbeat, sharing
 
 Taken = Callable[..., list[tuple[Any, ...]]]

@@ -9,8 +9,8 @@ from metadata.cluster.records import QuotaEntity
 from partitions.broker.coordinators.groups.assigned.group import AssignedGroup
 from partitions.broker.security.quotas import QuotaWindows
 from partitions.protocol import wire
-from tests.partitions.broker.api.groupkit import ask, coordinating
-from tests.partitions.broker.api.streams_groups.kit import heartbeat_request
+from tests.kits.broker.groups import ask, coordinating
+from tests.kits.broker.streams_groups import heartbeat_request
 
 JOINS = {
     "consumer": (

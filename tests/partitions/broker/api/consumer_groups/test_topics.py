@@ -21,9 +21,9 @@ from partitions.broker.replicas.interface import AppendOutcome
 from partitions.broker.storage import TransactionEnd
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode, KafkaError
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.groupkit import (
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.groups import (
     ask,
     commit_request,
     coordinating,
@@ -32,7 +32,7 @@ from tests.partitions.broker.api.groupkit import (
     offset_record,
     record,
 )
-from tests.partitions.sim.stories import assert_catches
+from tests.kits.sim.stories import assert_catches
 
 
 def read_topics(services: FakeServices) -> list[str]:

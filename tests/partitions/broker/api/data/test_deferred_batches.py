@@ -8,9 +8,9 @@ from partitions.broker.api.data.record_checks import LargeBatch
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.records import Codec, Record, build_batch, encode_batch, parse_header
 from partitions.protocol.records.scan import SCANNED_BYTES_MAX
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.requests import produce
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.requests import produce
 
 STEP = 100
 

@@ -10,9 +10,9 @@ from partitions.broker.security import Operation
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from raftlog.boundary import watching
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import Denying, FakeReplica, FakeServices
-from tests.partitions.broker.api.requests import fetch
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import Denying, FakeReplica, FakeServices
+from tests.kits.broker.requests import fetch
 
 
 @pytest.fixture

@@ -5,29 +5,9 @@ import pytest
 from partitions.broker.api.data import fetch_sessions
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.requests import fetch
-
-NAMES, IDS = 12, 13
-"""Versions whose sessions have topics by name, and by id."""
-
-
-class Consumer:
-    """A client with a session, which does not wait for records."""
-
-    def __init__(self, services: FakeServices, connection_id: int = 1) -> None:
-        self.client = Client(services, connection_id=connection_id)
-        self.session = 0
-        self.epoch = 0
-
-    def poll(self, *parts: tuple[str, int, int], version: int = NAMES, **fields: Any) -> Any:
-        request = fetch(
-            *parts, session_id=self.session, session_epoch=self.epoch, max_wait=0, **fields
-        )
-        body = self.client.ask(1, version, request)
-        self.session, self.epoch = body.session_id, self.epoch + 1
-        return body
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.requests import fetch
+from tests.partitions.broker.api.data.fetch_sessions import IDS, NAMES, Consumer
 
 
 @pytest.fixture

@@ -8,8 +8,8 @@ from metadata.cluster.settings import BrokerLayers, topic_config
 from partitions.broker.replicas.interface import EpochEnd, TrimOutcome
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeReplica, FakeServices
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeReplica, FakeServices
 
 L, E, D = wire.list_offsets, wire.offset_for_leader_epoch, wire.delete_records
 

@@ -11,9 +11,9 @@ from partitions.broker.security import Operation
 from partitions.protocol.errors import ErrorCode, KafkaError
 from partitions.protocol.records import HEADER_BYTES, Codec, Record, build_batch, parse_header
 from raftlog.boundary import watching
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import Denying, FakeReplica, FakeServices, ManualReactor
-from tests.partitions.broker.api.requests import batch, produce
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import Denying, FakeReplica, FakeServices, ManualReactor
+from tests.kits.broker.requests import batch, produce
 
 
 @pytest.fixture

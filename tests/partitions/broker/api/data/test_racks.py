@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeReplica, FakeServices, broker
-from tests.partitions.broker.api.requests import fetch
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeReplica, FakeServices, broker
+from tests.kits.broker.requests import fetch
 
 
 @pytest.fixture

@@ -17,9 +17,9 @@ from partitions.protocol.records import (
     parse_header,
     write_crc,
 )
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeReplica, FakeServices
-from tests.partitions.broker.api.requests import produce
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeReplica, FakeServices
+from tests.kits.broker.requests import produce
 
 WORDS = [f"word-{number}".encode() for number in range(500)]
 RECORDS = [

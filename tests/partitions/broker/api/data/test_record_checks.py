@@ -19,9 +19,9 @@ from partitions.protocol.records import (
 from partitions.protocol.records.header import APPEND_TIME
 from partitions.protocol.records.record import encode_record
 from raftlog.testing.reactor import EPOCH_MS
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.requests import produce
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.requests import produce
 
 NOW = EPOCH_MS + 1000
 

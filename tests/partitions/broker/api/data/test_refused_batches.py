@@ -11,9 +11,9 @@ from partitions.broker.api.data.unknown_producers import UnknownProducers
 from partitions.broker.storage.errors import OutOfOrderSequence
 from partitions.protocol.errors import ErrorCode, KafkaError
 from partitions.protocol.records import parse_header
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeReplica, FakeServices
-from tests.partitions.broker.api.requests import batch, produce
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeReplica, FakeServices
+from tests.kits.broker.requests import batch, produce
 
 AGAIN = ErrorCode.LEADER_NOT_AVAILABLE
 """What librdkafka does after OUT_OF_ORDER_SEQUENCE_NUMBER may write batches twice."""

@@ -7,8 +7,8 @@ from partitions.broker.storage.readers.waits import FAILURE_US, SILENCE_US
 from partitions.broker.storage.remote.reader import TIMEOUT_US, RemoteReader
 from partitions.protocol import wire
 from partitions.testing.object_store import Fate, MemoryObjectStore
-from tests.partitions.broker.api.data.test_cold_reads import STORAGE_ERROR, Rig
-from tests.partitions.broker.storage.remote.tiered import rows
+from tests.kits.broker.tiered import rows
+from tests.partitions.broker.api.data.cold_reads import STORAGE_ERROR, Rig
 
 
 def hanging(rig, numbers, method="read"):

@@ -8,9 +8,9 @@ from metadata.cluster.settings import BrokerLayers, topic_config
 from partitions.broker.api.data import schema_checks
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.records import Record, build_batch
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.requests import produce
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.requests import produce
 
 
 class Checked:

@@ -7,9 +7,9 @@ import pytest
 
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.records import parse_header
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.requests import batch, produce
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.requests import batch, produce
 
 PRODUCER, EPOCH = 7, 2
 TIMEOUT_US = 1_000_000

@@ -5,9 +5,9 @@ import pytest
 from partitions.broker.api.data.unknown_producers import KEPT_US, REFUSALS_MAX, UnknownProducers
 from partitions.protocol.errors import ErrorCode, KafkaError
 from partitions.protocol.records import parse_header
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.requests import batch, produce
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.requests import batch, produce
 
 AGAIN = ErrorCode.LEADER_NOT_AVAILABLE
 NONE = ErrorCode.NONE

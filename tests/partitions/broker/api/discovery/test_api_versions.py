@@ -7,8 +7,8 @@ import pytest
 from metadata.cluster.feature_levels import LEVEL_MAX
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
 
 M = wire.api_versions
 

@@ -12,9 +12,9 @@ from partitions.broker.api.framework.response_queue import PAUSE_US
 from partitions.broker.security import CLUSTER, Operation
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import Denying, FakeServices, broker
-from tests.partitions.sim.stories import assert_catches
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import Denying, FakeServices, broker
+from tests.kits.sim.stories import assert_catches
 
 M = wire.metadata
 

@@ -11,9 +11,9 @@ from partitions.broker.api.framework.leader_confirmation import (
 )
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeReplica, FakeServices
-from tests.partitions.broker.api.requests import fetch
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeReplica, FakeServices
+from tests.kits.broker.requests import fetch
 
 L = wire.list_offsets
 

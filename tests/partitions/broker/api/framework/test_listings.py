@@ -8,11 +8,11 @@ from partitions.broker.coordinators.transactions.transaction import Transaction
 from partitions.broker.security import CLUSTER, Operation
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.growth import assert_flat, lines_run
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import Denying
-from tests.partitions.broker.api.groupkit import coordinating, go_on, group_record, offset_record
-from tests.partitions.broker.api.transactionkit import coordinate, transaction_record
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import Denying
+from tests.kits.broker.groups import coordinating, go_on, group_record, offset_record
+from tests.kits.broker.transactions import coordinate, transaction_record
+from tests.kits.growth import assert_flat, lines_run
 
 Groups = wire.list_groups.ListGroupsRequest
 Transactions = wire.list_transactions.ListTransactionsRequest

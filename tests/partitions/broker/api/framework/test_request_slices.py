@@ -6,15 +6,9 @@ from partitions.broker.api.framework import request_slices
 from partitions.broker.coordinators.groups.share import state_coordinators
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
+from tests.kits.broker.client import Client
+from tests.kits.broker.groups import ask, coordinating, go_on, group_record, offset_record
 from tests.partitions.broker.api import ordinary
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.groupkit import (
-    ask,
-    coordinating,
-    go_on,
-    group_record,
-    offset_record,
-)
 
 NAMES = ["a", "b", "missing", "c"]
 FETCH = wire.offset_fetch.OffsetFetchRequest(

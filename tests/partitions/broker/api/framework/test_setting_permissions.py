@@ -9,10 +9,10 @@ from metadata.cluster.settings.table import BROKER_CONFIGS, every_group_config, 
 from partitions.broker.security import Operation
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import Denying, FakeServices
-from tests.partitions.broker.api.groupkit import coordinating
-from tests.partitions.broker.api.streams_groups.kit import M, heartbeat, topology
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import Denying, FakeServices
+from tests.kits.broker.groups import coordinating
+from tests.kits.broker.streams_groups import M, heartbeat, topology
 
 TOPIC, GROUP = ConfigResourceType.TOPIC, ConfigResourceType.GROUP
 BROKER = ConfigResourceType.BROKER

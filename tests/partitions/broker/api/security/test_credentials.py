@@ -14,9 +14,9 @@ from partitions.broker.security import ANONYMOUS, Principal
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.wire import ApiKey
-from tests.mutants import caught
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.mutants import caught
 
 ALTER = wire.alter_user_scram_credentials
 DESCRIBE = wire.describe_user_scram_credentials

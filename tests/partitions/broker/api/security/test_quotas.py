@@ -9,8 +9,8 @@ from metadata.cluster.records import QuotaEntity
 from partitions.broker.api import ControllerReply, ItemOutcome
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
 
 A, D = wire.alter_client_quotas, wire.describe_client_quotas
 EXACT, DEFAULT, ANY = 0, 1, 2

@@ -8,10 +8,10 @@ from partitions.broker.coordinators.groups.share.leader import GroupRules
 from partitions.broker.coordinators.groups.share.share_partition import AcknowledgeType
 from partitions.protocol import wire
 from partitions.protocol.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeReplica, FakeServices
-from tests.partitions.broker.api.groupkit import MEMBER, ask, go_on
-from tests.partitions.protocol.wire.bodies import classes_of
+from tests.kits.broker.bodies import classes_of
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeReplica, FakeServices
+from tests.kits.broker.groups import MEMBER, ask, go_on
 
 GROUP = "workers"
 FETCH, ACKNOWLEDGE = 78, 79
@@ -215,3 +215,23 @@ def error_of(answer: Any) -> int:
     assert answer.error_code == 0, answer
     ((part,),) = [topic.partitions for topic in answer.responses]
     return int(part.error_code)
+
+
+def offsets(services: FakeServices, topics: Any = None) -> dict[tuple[str, int], tuple[int, int]]:
+    """(start, lag) by partition."""
+    m = wire.describe_share_group_offsets
+    group = m.DescribeShareGroupOffsetsRequestGroup(group_id=GROUP, topics=topics)
+    (found,) = ask(services, 90, 1, m.DescribeShareGroupOffsetsRequest(groups=[group])).groups
+    assert found.error_code == 0
+    return {
+        (topic.topic_name, part.partition_index): (part.start_offset, part.lag)
+        for topic in found.topics
+        for part in topic.partitions
+    }
+
+
+def alteration(start: int) -> Any:
+    m = wire.alter_share_group_offsets
+    part = m.AlterShareGroupOffsetsRequestPartition(partition_index=0, start_offset=start)
+    topic = m.AlterShareGroupOffsetsRequestTopic(topic_name="t", partitions=[part])
+    return m.AlterShareGroupOffsetsRequest(group_id=GROUP, topics=[topic])

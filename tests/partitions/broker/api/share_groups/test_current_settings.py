@@ -6,18 +6,19 @@ import pytest
 
 from partitions.broker.coordinators.groups.share.leader import AGAIN_US, GroupRules
 from partitions.broker.coordinators.groups.share.share_partition import AcknowledgeType, ShareLimits
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.groupkit import go_on
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.groups import go_on
 from tests.partitions.broker.api.share_groups.kit import (
     GROUP,
     Member,
+    alteration,
     error_of,
     heartbeat,
+    offsets,
     sharing,
     spans,
 )
-from tests.partitions.broker.api.share_groups.test_offsets import alteration, offsets
 
 _, ACCEPT, RELEASE, REJECT, *_ = AcknowledgeType
 

@@ -24,8 +24,8 @@ from partitions.broker.coordinators.groups.share.share_partition import (
 from partitions.broker.coordinators.groups.share.state_records import ShareKey
 from partitions.protocol.errors import ErrorCode, KafkaError
 from partitions.protocol.records import Record, iter_records
-from tests.partitions.broker.api.fakes import FakeReplica, FakeServices
-from tests.partitions.broker.api.groupkit import go_on
+from tests.kits.broker.fakes import FakeReplica, FakeServices
+from tests.kits.broker.groups import go_on
 from tests.partitions.broker.api.share_groups.kit import GROUP, Member, error_of, sharing
 
 RELEASE, REJECT = AcknowledgeType.RELEASE, AcknowledgeType.REJECT

@@ -7,9 +7,8 @@ import pytest
 from partitions.broker.coordinators.groups.share import reading
 from partitions.broker.coordinators.groups.share.share_partition import AcknowledgeType, ShareLimits
 from partitions.protocol.records import Codec, Record, build_batch
-from tests.partitions.broker.api.fakes import FakeReplica
-from tests.partitions.broker.api.share_groups.kit import Member, sharing
-from tests.partitions.broker.api.share_groups.test_offsets import offsets
+from tests.kits.broker.fakes import FakeReplica
+from tests.partitions.broker.api.share_groups.kit import Member, offsets, sharing
 
 ACCEPT = AcknowledgeType.ACCEPT
 WIDE = 2**40

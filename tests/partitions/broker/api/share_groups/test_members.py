@@ -9,14 +9,8 @@ from partitions.broker.api.consumer_groups import descriptions
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.internal_topics import CONSUMER_OFFSETS
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.groupkit import (
-    ask,
-    coordinating,
-    go_on,
-    group_record,
-    offset_record,
-)
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.groups import ask, coordinating, go_on, group_record, offset_record
 from tests.partitions.broker.api.share_groups.kit import heartbeat
 
 TWO = {0, 1}

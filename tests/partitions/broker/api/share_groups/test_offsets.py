@@ -11,10 +11,18 @@ from partitions.broker.coordinators.runtime.coordinator import CoordinatorState
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.internal_topics import CONSUMER_OFFSETS
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.groupkit import ask, go_on
-from tests.partitions.broker.api.share_groups.kit import GROUP, Member, heartbeat, sharing, spans
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.groups import ask, go_on
+from tests.partitions.broker.api.share_groups.kit import (
+    GROUP,
+    Member,
+    alteration,
+    heartbeat,
+    offsets,
+    sharing,
+    spans,
+)
 
 
 @pytest.fixture
@@ -27,26 +35,6 @@ def services() -> FakeServices:
     member.client.session.close()
     heartbeat(found, GROUP, "any", -1)
     return found
-
-
-def offsets(services: FakeServices, topics: Any = None) -> dict[tuple[str, int], tuple[int, int]]:
-    """(start, lag) by partition."""
-    m = wire.describe_share_group_offsets
-    group = m.DescribeShareGroupOffsetsRequestGroup(group_id=GROUP, topics=topics)
-    (found,) = ask(services, 90, 1, m.DescribeShareGroupOffsetsRequest(groups=[group])).groups
-    assert found.error_code == 0
-    return {
-        (topic.topic_name, part.partition_index): (part.start_offset, part.lag)
-        for topic in found.topics
-        for part in topic.partitions
-    }
-
-
-def alteration(start: int) -> Any:
-    m = wire.alter_share_group_offsets
-    part = m.AlterShareGroupOffsetsRequestPartition(partition_index=0, start_offset=start)
-    topic = m.AlterShareGroupOffsetsRequestTopic(topic_name="t", partitions=[part])
-    return m.AlterShareGroupOffsetsRequest(group_id=GROUP, topics=[topic])
 
 
 def alter(services: FakeServices, start: int) -> Any:

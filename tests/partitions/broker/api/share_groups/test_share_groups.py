@@ -22,8 +22,8 @@ from partitions.protocol.records import (
     parse_header,
     stamp,
 )
-from tests.partitions.broker.api.fakes import Denying, FakeReplica, FakeServices
-from tests.partitions.broker.api.groupkit import go_on
+from tests.kits.broker.fakes import Denying, FakeReplica, FakeServices
+from tests.kits.broker.groups import go_on
 from tests.partitions.broker.api.share_groups.kit import (
     ACKNOWLEDGE,
     GROUP,

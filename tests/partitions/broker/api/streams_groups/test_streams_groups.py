@@ -15,9 +15,9 @@ from partitions.broker.coordinators.runtime.state import StateChange
 from partitions.broker.security import Operation
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.fakes import Denying, FakeServices
-from tests.partitions.broker.api.groupkit import (
+from tests.kits.broker.client import Client
+from tests.kits.broker.fakes import Denying, FakeServices
+from tests.kits.broker.groups import (
     MEMBER,
     ask,
     at_level,
@@ -30,7 +30,7 @@ from tests.partitions.broker.api.groupkit import (
     offset_record,
     record,
 )
-from tests.partitions.broker.api.streams_groups.kit import M, describe, heartbeat, topology
+from tests.kits.broker.streams_groups import M, describe, heartbeat, topology
 from tests.partitions.broker.coordinators.groups.consumer.topics import FakeTopics
 from tests.partitions.broker.coordinators.groups.streams.application import joining
 

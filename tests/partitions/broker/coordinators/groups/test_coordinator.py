@@ -7,8 +7,8 @@ from metadata.cluster.image import MetadataImage
 from metadata.cluster.settings.kinds import FILLING
 from partitions.broker.coordinators.groups import coordinator
 from partitions.protocol import wire
-from tests.partitions.broker.api.client import Client
-from tests.partitions.broker.api.groupkit import (
+from tests.kits.broker.client import Client
+from tests.kits.broker.groups import (
     MEMBER,
     ask,
     commit_request,

@@ -6,7 +6,7 @@ from partitions.broker.coordinators.groups import epoch_times, records
 from partitions.broker.coordinators.groups.assigned.records import ConsumerKey, KeyKind
 from partitions.broker.coordinators.runtime.loading import LatestValues
 from partitions.protocol.records import build_batch, split_batches
-from tests.partitions.broker.api.groupkit import consumer_group_records, offset_record
+from tests.kits.broker.groups import consumer_group_records, offset_record
 
 
 def test_batches_are_decoded_only_as_far_back_as_the_last_epoch(monkeypatch):

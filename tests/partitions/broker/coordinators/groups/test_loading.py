@@ -40,7 +40,7 @@ from partitions.protocol.records import (
 )
 from partitions.testing.logs import quiet_logs
 from raftlog.time_slices import TimeSlices
-from tests.partitions.broker.api.fakes import FakeReplica, ManualReactor
+from tests.kits.broker.fakes import FakeReplica, ManualReactor
 from tests.partitions.broker.coordinators.groups.kit import string
 
 SEEDS = range(200)

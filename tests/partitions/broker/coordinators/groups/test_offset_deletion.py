@@ -12,7 +12,7 @@ from partitions.broker.coordinators.runtime.appending import Appender
 from partitions.broker.coordinators.runtime.state import StateChange
 from partitions.protocol.errors import ErrorCode
 from partitions.testing.logs import quiet_logs
-from tests.partitions.broker.coordinators.groups.test_appending import Partition
+from tests.partitions.broker.coordinators.groups.appending import Partition
 
 SEEDS = range(40)
 KEYS = [OffsetKey(f"g{group}", "t", partition) for group in range(4) for partition in range(5)]

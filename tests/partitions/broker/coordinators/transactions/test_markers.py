@@ -9,7 +9,7 @@ from partitions.broker.coordinators.transactions.markers import MarkerSender
 from partitions.broker.replicas.interface import AppendOutcome
 from partitions.broker.storage import TransactionEnd
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.fakes import FakeServices
+from tests.kits.broker.fakes import FakeServices
 
 END = TransactionEnd(7, 2, 5, True, False)
 

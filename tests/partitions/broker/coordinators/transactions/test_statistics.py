@@ -3,8 +3,8 @@
 from partitions.broker.coordinators.transactions.transaction import TransactionStatus
 from partitions.broker.replicas.interface import AppendOutcome
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.transactionkit import OPEN, coordinate, transaction_record
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.transactions import OPEN, coordinate, transaction_record
 
 
 def test_a_transaction_is_counted_until_its_last_marker_is_written() -> None:

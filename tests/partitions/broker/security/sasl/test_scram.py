@@ -13,18 +13,10 @@ from metadata.cluster.image import Cluster, MetadataImage
 from metadata.cluster.scram_credentials import ScramMechanism, credential, salted
 from partitions.broker.security.sasl.exchange import UNKNOWN, WRONG, Authenticated, SaslFailed
 from partitions.broker.security.sasl.scram import ScramExchange
+from tests.partitions.broker.security.sasl.scram_example import CHALLENGE, FINAL, FIRST, SIGNATURE
 
 SALT = b64decode("W22ZaJ0SNY7soEsUEjb6gQ==")
 NONCE = "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"
-FIRST = b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO"
-CHALLENGE = (
-    b"r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"
-)
-FINAL = (
-    b"c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,"
-    b"p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="
-)
-SIGNATURE = b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="
 
 
 class Users:

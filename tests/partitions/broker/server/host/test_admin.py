@@ -22,8 +22,9 @@ from raftlog.addresses import Address
 from raftlog.boundary import watching
 from raftlog.host import Complaints, TrioReactor
 from raftlog.host.tls_context import TlsContext
-from tests.mutants import caught
-from tests.partitions.broker.server.host import test_tls as tls
+from tests.kits.mutants import caught
+from tests.partitions.broker.server.host.certificates import client_context
+from tests.partitions.broker.server.host.certificates import settings as tls_settings
 
 PATIENCE_S = 20.0
 SHORT_S = 0.1
@@ -192,12 +193,12 @@ async def test_who_leaves_in_the_middle_harms_nobody() -> None:
 
 async def test_with_tls_it_answers_https_and_says_what_else_was_tried() -> None:
     protocols = {"listener__security__protocol__map": "CLIENTS:SSL,ADMIN:SSL"}
-    settings = tls.settings(admin__listener="127.0.0.1:2", **protocols)
+    settings = tls_settings(admin__listener="127.0.0.1:2", **protocols)
     with capture_logs() as logs:
         async with serving(Port(tls=BrokerTls(settings).admin)) as port:
             port.body = iter([b"x" * 100_000])
             plain = await port.connect()
-            async with trio.SSLStream(plain, tls.client_context(), https_compatible=True) as stream:
+            async with trio.SSLStream(plain, client_context(), https_compatible=True) as stream:
                 await stream.send_all(GET)
                 found = b""
                 while data := await stream.receive_some(65536):
@@ -228,7 +229,7 @@ async def test_names_are_for_loopback_and_for_the_token(monkeypatch) -> None:
 
 @pytest.mark.parametrize("client_auth", ["none", "required"])
 async def test_names_are_for_a_verified_certificate(monkeypatch, client_auth) -> None:
-    settings = tls.settings(
+    settings = tls_settings(
         admin__listener="127.0.0.1:2",
         listener__security__protocol__map="CLIENTS:SSL,ADMIN:SSL",
         listener__name__admin__ssl__client__auth=client_auth,

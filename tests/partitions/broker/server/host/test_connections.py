@@ -1,11 +1,9 @@
 """Bounds on clients' connections, and the end of the idle ones."""
 
 import socket
-import struct
 import subprocess
 import sys
-from collections.abc import AsyncIterator
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import ExitStack
 
 import pytest
 import trio
@@ -16,37 +14,24 @@ from metadata.cluster.decisions.quotas import CONNECTION_CREATION_RATE, PRODUCER
 from metadata.cluster.records import QuotaEntity
 from partitions.broker.security.quotas import QuotaWindows
 from partitions.broker.server.host.connections import ConnectionLimits, ServerConnections
-from partitions.broker.server.host.listener import KafkaListener, ListenerResources, Pump
-from partitions.broker.server.host.stalled_clients import StallDetector
-from partitions.broker.server.limits import SessionLimits
-from partitions.broker.server.request_budget import RequestBudget
 from partitions.broker.server.session import SessionStatistics
 from partitions.protocol import wire
 from raftlog.engine.network.handshake import CONTROL, Hello, encode_hello
-from raftlog.host import Complaints, TrioReactor
+from raftlog.host import TrioReactor
 from raftlog.host.accepting import PER_TURN_MAX
 from raftlog.host.limited_log import ADDRESS_LINES_MAX
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.types import ReplicaId
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.api.requests import batch, fetch, produce
+from tests.kits.broker.fakes import FakeServices
+from tests.kits.broker.requests import batch, fetch, produce
+from tests.partitions.broker.server.host.listeners import (
+    FakeConnection,
+    ask_versions,
+    ended,
+    serving,
+)
 
 IDLE_US = 80_000
-CHECK_US = 50_000
-
-
-class FakeConnection:
-    """Counters set at will."""
-
-    def __init__(self) -> None:
-        self.now = SessionStatistics(0, 0, 0, 0, 0)
-        self.reason = ""
-
-    def statistics(self) -> SessionStatistics:
-        return self.now
-
-    def close(self, reason: str) -> None:
-        self.reason = reason
 
 
 def test_only_what_moves_no_bytes_and_has_no_request_open_is_closed() -> None:
@@ -106,53 +91,6 @@ def test_an_address_that_connects_too_often_is_refused_for_a_while() -> None:
     connections.set_limits(ConnectionLimits(99, 99, IDLE_US))
     assert connections.refusal("a") is None
     assert connections.wait_us() == 0
-
-
-@asynccontextmanager
-async def serving(
-    limits: ConnectionLimits,
-    services: FakeServices | None = None,
-    request_budget: RequestBudget | None = None,
-) -> AsyncIterator[tuple[ServerConnections, int]]:
-    """A listener on loopback: (its connections, its port)."""
-    reactor = TrioReactor()
-    sock = socket.create_server(("127.0.0.1", 0))
-    connections = ServerConnections(reactor, limits)
-    services, request_budget = services or FakeServices(), request_budget or RequestBudget(1 << 28)
-    stalls = StallDetector(reactor, request_budget, services.response_budget, CHECK_US)
-    shared = ListenerResources(
-        request_budget, Pump(reactor), connections, stalls, Complaints(reactor)
-    )
-    listener = KafkaListener("PLAIN", sock, services.sessions, SessionLimits(), shared)
-    async with trio.open_nursery() as nursery:
-        await nursery.start(reactor.run)
-        nursery.start_soon(listener.run)
-        try:
-            with trio.fail_after(5):
-                yield connections, sock.getsockname()[1]
-        finally:
-            nursery.cancel_scope.cancel()
-            sock.close()
-
-
-async def ended(stream: trio.SocketStream) -> bool:
-    """Did the other side close, having sent nothing?"""
-    try:
-        return await stream.receive_some(1) == b""
-    except trio.BrokenResourceError:
-        return True
-
-
-async def ask_versions(stream: trio.SocketStream) -> None:
-    """A request and its response."""
-    body = wire.api_versions.ApiVersionsRequest()
-    await stream.send_all(b"".join(wire.encode_request(18, 0, 1, "test", body)))
-    head = b""
-    while len(head) < 4:
-        head += await stream.receive_some(4 - len(head))
-    left = struct.unpack(">i", head)[0]
-    while left:
-        left -= len(await stream.receive_some(left))
 
 
 async def test_a_silent_client_and_half_a_request_are_closed() -> None:

@@ -18,8 +18,8 @@ from partitions.broker.server.limits import SessionLimits
 from partitions.broker.server.request_budget import RequestBudget
 from partitions.broker.server.session import SessionStatistics
 from raftlog.host import Complaints, TrioReactor
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.server.host.test_connections import FakeConnection, ask_versions
+from tests.kits.broker.fakes import FakeServices
+from tests.partitions.broker.server.host.listeners import FakeConnection, ask_versions
 
 AMPLE = ConnectionLimits(100, 100, 10**10)
 UNANSWERED = SessionStatistics(5, 1, 50, 50, 0)

@@ -17,8 +17,8 @@ from partitions.broker.server.host.stalled_clients import (
 from partitions.protocol import wire
 from raftlog.system.tcp_counts import has_tcp_counts
 from raftlog.testing.reactor import VirtualReactor
-from tests.partitions.broker.api.fakes import FakeServices
-from tests.partitions.broker.server.host.test_connections import ask_versions, ended, serving
+from tests.kits.broker.fakes import FakeServices
+from tests.partitions.broker.server.host.listeners import ask_versions, ended, serving
 
 CHECK_US = 1_000_000
 AMPLE = ConnectionLimits(100, 100, 10**10)

@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.serialization import (
 from cryptography.x509.oid import ExtendedKeyUsageOID
 from structlog.testing import capture_logs
 
-from metadata.cluster.settings import BrokerSettings, InvalidSettings, load_settings
+from metadata.cluster.settings import InvalidSettings, load_settings
 from partitions.broker.ops.warnings import of_certificates
 from partitions.broker.security.authorizer import ANONYMOUS, Principal
 from partitions.broker.server.host.tls import BrokerTls, ClientTls
@@ -26,39 +26,18 @@ from raftlog.engine.network.certificates import EXPIRES_SOON
 from raftlog.errors import Misconfigured, PeerFault
 from raftlog.host.tls_context import openssl_name, refresh
 from raftlog.host.tls_socket import TlsSocket
-from tests.node_certificates import issue
+from tests.kits.node_certificates import issue
+from tests.partitions.broker.server.host.certificates import (
+    AUTHORITY,
+    CA,
+    CHAIN,
+    KEY,
+    SERVER,
+    client_context,
+    settings,
+)
 
-AUTHORITY = trustme.CA()
-SERVER = AUTHORITY.issue_cert("localhost")
 CLIENT = AUTHORITY.issue_cert("client.example", common_name="alice", organization_name="Org")
-KEY = SERVER.private_key_pem.bytes().decode()
-CHAIN = SERVER.cert_chain_pems[0].bytes().decode()
-CA = AUTHORITY.cert_pem.bytes().decode()
-
-
-def settings(**changes: str) -> BrokerSettings:
-    """Of a broker with a listener CLIENTS with TLS; `__` is a dot in the name of a setting."""
-    given = {
-        "node.id": "1",
-        "log.dirs": "/d",
-        "listeners": "CLIENTS://127.0.0.1:1",
-        "peer.secret": "of-the-brokers-only",
-        "listener.security.protocol.map": "CLIENTS:SSL",
-        "ssl.keystore.key": KEY,
-        "ssl.keystore.certificate.chain": CHAIN,
-        "ssl.truststore.certificates": CA,
-    }
-    given |= {name.replace("__", "."): text for name, text in changes.items()}
-    return load_settings(flags={name: text for name, text in given.items() if text})
-
-
-def client_context(leaf: trustme.LeafCert | None = None) -> ssl.SSLContext:
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    AUTHORITY.configure_trust(context)
-    if leaf is not None:
-        leaf.configure_cert(context)
-    return context
 
 
 async def met(tls: ClientTls, client: ssl.SSLContext) -> tuple[Principal, TlsSocket]:

@@ -12,7 +12,7 @@ from partitions.broker.storage.compaction.job import (
 from partitions.protocol.records import Record, build_batch, iter_records, split_batches
 from raftlog.testing.disk import VirtualDisk
 from raftlog.types import Entry, EntryKind
-from tests.partitions.broker.storage.kit import TINY, Modelled
+from tests.kits.broker.storage import TINY, Modelled
 
 ALL = 1 << 62
 NOW_MS = 5_000

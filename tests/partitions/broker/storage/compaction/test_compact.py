@@ -34,12 +34,7 @@ from partitions.protocol.records.header import NO_TIMESTAMP
 from partitions.protocol.records.record import encode_record
 from raftlog.errors import CorruptLog
 from raftlog.testing.disk import PowerCut
-from tests.partitions.broker.storage.compaction.world import (
-    DIRECTORY,
-    RETENTION_MS,
-    Violation,
-    World,
-)
+from tests.kits.broker.compaction import DIRECTORY, RETENTION_MS, Violation, World
 
 TINY_MAP = 3_000
 _lz4_linked = lz4.frame.compress

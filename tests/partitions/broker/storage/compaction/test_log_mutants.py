@@ -11,8 +11,17 @@ from partitions.broker.storage.compaction.part import CompactedPart
 from partitions.broker.storage.log import partition_log
 from partitions.broker.storage.syncing import SyncState
 from raftlog.errors import CorruptLog
-from tests.partitions.broker.storage.compaction import test_compacted_log as logs
-from tests.partitions.broker.storage.compaction import test_snapshots as snapshots
+from tests.partitions.broker.storage.compaction.log_checks import (
+    a_compaction_keeps_the_latest_value_of_each_key,
+    a_crash_at_any_call_leaves_the_old_files_or_the_new,
+    only_sealed_committed_old_segments_are_compacted,
+    the_result_of_a_compaction_is_dropped_if_the_log_has_changed,
+)
+from tests.partitions.broker.storage.compaction.snapshot_checks import (
+    a_changed_stream_is_the_peers_fault,
+    a_crash_while_receiving_leaves_the_old_log_or_the_new,
+    a_snapshot_does_not_change_while_it_is_sent,
+)
 
 Patch = pytest.MonkeyPatch
 
@@ -76,23 +85,23 @@ def install_unchecked_batches(patch: Patch) -> None:
     [
         (
             remove_before_the_manifest_is_durable,
-            logs.test_a_crash_at_any_call_leaves_the_old_files_or_the_new,
+            a_crash_at_any_call_leaves_the_old_files_or_the_new,
         ),
         (
             adopt_for_a_log_that_has_changed,
-            logs.test_the_result_of_a_compaction_is_dropped_if_the_log_has_changed,
+            the_result_of_a_compaction_is_dropped_if_the_log_has_changed,
         ),
-        (end_at_a_gap, logs.test_a_compaction_keeps_the_latest_value_of_each_key),
+        (end_at_a_gap, a_compaction_keeps_the_latest_value_of_each_key),
         (
             compact_what_is_not_committed,
-            logs.test_only_sealed_committed_old_segments_are_compacted,
+            only_sealed_committed_old_segments_are_compacted,
         ),
-        (remove_files_that_are_sent, snapshots.test_a_snapshot_does_not_change_while_it_is_sent),
+        (remove_files_that_are_sent, a_snapshot_does_not_change_while_it_is_sent),
         (
             install_unsynced_files,
-            snapshots.test_a_crash_while_receiving_leaves_the_old_log_or_the_new,
+            a_crash_while_receiving_leaves_the_old_log_or_the_new,
         ),
-        (install_unchecked_batches, snapshots.test_a_changed_stream_is_the_peers_fault),
+        (install_unchecked_batches, a_changed_stream_is_the_peers_fault),
     ],
 )
 def test_mutant_is_noticed(

@@ -5,48 +5,25 @@ from random import Random
 
 import pytest
 
-from partitions.broker.storage import PartitionLog, decode_manifest
-from partitions.broker.storage.compaction.job import CompactionResult
-from partitions.broker.storage.compaction.names import generation_of
+from partitions.broker.storage import decode_manifest
 from partitions.broker.storage.snapshot_manifest import encode_manifest
 from raftlog.errors import CorruptLog, PeerFault
-from raftlog.testing.disk import PowerCut
+from tests.kits.broker.storage import PATH
 from tests.partitions.broker.storage.compaction.compacting_log import (
     CompactingLog,
     consume,
     receive,
     stream,
 )
-from tests.partitions.broker.storage.kit import PATH, TINY
-
-
-def compacted(seed: int = 1) -> CompactingLog:
-    """A log with compacted files and a few entries above them."""
-    model = CompactingLog(seed)
-    model.produce(30)
-    model.term += 1
-    model.produce(10)
-    model.compact()
-    model.produce(5)
-    model.save()
-    return model
-
-
-def follower() -> CompactingLog:
-    """A log with other entries, and compacted files of its own."""
-    model = compacted(9)
-    model.term += 1
-    return model
-
-
-def reopened(model: CompactingLog) -> PartitionLog:
-    """The log after a restart."""
-    return PartitionLog.open(model.disk, PATH, TINY, model.checkpoint, model.trusted)
-
-
-def compacted_files(model: CompactingLog) -> set[str]:
-    """Names of all compacted files and indexes on disk."""
-    return {name for name in model.disk.listdir(PATH) if generation_of(name) is not None}
+from tests.partitions.broker.storage.compaction.snapshot_checks import (
+    a_changed_stream_is_the_peers_fault,
+    a_crash_while_receiving_leaves_the_old_log_or_the_new,
+    a_snapshot_does_not_change_while_it_is_sent,
+    compacted,
+    compacted_files,
+    follower,
+    reopened,
+)
 
 
 def test_a_follower_serves_the_same_records() -> None:
@@ -79,23 +56,7 @@ def test_compacted_batches_below_the_start_keep_their_epochs() -> None:
 
 
 def test_a_snapshot_does_not_change_while_it_is_sent() -> None:
-    source = compacted()
-    whole, position = stream(source.log), source.log.snapshot().position
-    log = source.log
-    log.apply_trim(position.offset - 1, source.last.index)
-    assert len(log.compacted.files) == 1
-    source.save()
-    assert stream(log) == whole, "the files that a trim has removed from the log are still there"
-    job = source.begin(roll=False)
-    assert job is not None
-    result = source.finish(job)
-    assert isinstance(result, CompactionResult)
-    assert not log.adopt(job, result.segments)
-    assert stream(log) == whole
-    log.snapshot_sent()
-    source.save()
-    assert len(compacted_files(source)) == 2, "one file and its index"
-    assert stream(log) != whole
+    a_snapshot_does_not_change_while_it_is_sent()
 
 
 def test_a_newer_snapshot_replaces_the_one_that_is_sent() -> None:
@@ -126,26 +87,7 @@ def test_a_flipped_bit_is_neither_sent_nor_served() -> None:
 
 
 def test_a_changed_stream_is_the_peers_fault() -> None:
-    source = compacted()
-    good, whole = consume(source.log)[:-5], b"".join(stream(source.log))
-    found = {False: 0, True: 0}
-    for position in range(0, len(whole), 17):
-        damaged = bytearray(whole)
-        damaged[position] ^= 1
-        target = follower()
-        before = consume(target.log)
-        try:
-            receive(target.log, source.log, [bytes(damaged)])
-        except PeerFault:
-            found[True] += 1
-            assert consume(target.log) == before
-        else:
-            found[False] += 1
-            records = consume(target.log)
-            assert [(r.key, r.value) for r in records] == [(r.key, r.value) for r in good][
-                : len(records)
-            ]
-    assert found[True] > 20 * found[False], "only a flipped offset inside a gap is possible"
+    a_changed_stream_is_the_peers_fault()
 
 
 @pytest.mark.parametrize("change", [lambda data: data[:-1], lambda data: data + b"x"])
@@ -180,29 +122,7 @@ def test_a_log_that_is_out_of_reach_closes_the_files_of_an_unfinished_snapshot()
 
 
 def test_a_crash_while_receiving_leaves_the_old_log_or_the_new() -> None:
-    source = compacted()
-    chunks, new = stream(source.log), None
-    seen = set()
-    for call in range(1, 500, 3):
-        target = follower()
-        old = consume(target.log)
-        target.disk.cut_at_call = target.disk.calls + call
-        finished = True
-        try:
-            receive(target.log, source.log, chunks)
-        except PowerCut:
-            finished = False
-        new = consume(target.log) if finished else new
-        target.disk.crash()
-        log = reopened(target)
-        seen.add(log.superseded)
-        assert log.superseded or not finished, "an installed snapshot is durable"
-        assert consume(log) == old or log.superseded
-        if finished:
-            assert consume(log) == new
-            break
-    assert finished
-    assert seen == {False, True}
+    a_crash_while_receiving_leaves_the_old_log_or_the_new()
 
 
 def test_the_logs_syncs_cover_files_while_they_arrive() -> None:

@@ -24,14 +24,16 @@ from raftlog.types import (
     SnapshotMeta,
 )
 from raftlog.wal import Wal
-from tests.interruptions import files_of
-from tests.partitions.broker.storage.kit import CONFIGURATION, batch
+from tests.kits.broker.storage import CONFIGURATION, batch
+from tests.kits.interruptions import files_of
 
 ME, LEADER = CONFIGURATION.voters
 CREATION = Creation(b"t" * 16, "words", 0, CONFIGURATION.voters)
 TIMING = Timing(heartbeat_us=10**7, election_min_us=10**8, election_max_us=2 * 10**8)
 MIN_BYTES, SMALL, LARGE = 400, 10, 600
 SETTLE_US = 100_000
+AMPLE = {"segment_bytes": 1 << 30, "part_bytes": 1 << 18}
+SEGMENT = f"{CREATION.path(1)}/{0:020d}.log"
 
 
 class Partition:

@@ -17,15 +17,16 @@ from partitions.broker.storage.write_queue import WriteQueue
 from raftlog.errors import CorruptLog, DiskFailed, WouldBlock
 from raftlog.testing.disk import VirtualDisk, VirtualFile
 from raftlog.testing.reactor import VirtualReactor
-from tests.partitions.broker.storage.references.follower import CREATION, LARGE, SMALL, Follower
-from tests.partitions.broker.storage.references.test_crashes import (
-    WAYS,
-    cut_everywhere,
-    recover,
-    story,
+from tests.kits.soak import first
+from tests.partitions.broker.storage.references.crashes import WAYS, cut_everywhere, recover, story
+from tests.partitions.broker.storage.references.follower import (
+    AMPLE,
+    CREATION,
+    LARGE,
+    SEGMENT,
+    SMALL,
+    Follower,
 )
-from tests.partitions.broker.storage.references.test_rules import AMPLE, SEGMENT
-from tests.soak import first
 
 PATH = "segment"
 

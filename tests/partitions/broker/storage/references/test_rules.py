@@ -8,10 +8,14 @@ from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.wal import recovered_groups
 from raftlog.wal.format import RecordKind
 from raftlog.wal.references import ReferencedFiles
-from tests.partitions.broker.storage.references.follower import CREATION, LARGE, SMALL, Follower
-
-AMPLE = {"segment_bytes": 1 << 30, "part_bytes": 1 << 18}
-SEGMENT = f"{CREATION.path(1)}/{0:020d}.log"
+from tests.partitions.broker.storage.references.follower import (
+    AMPLE,
+    CREATION,
+    LARGE,
+    SEGMENT,
+    SMALL,
+    Follower,
+)
 
 
 def referenced(follower: Follower) -> int:

@@ -9,8 +9,8 @@ from raftlog.engine.pacing import late_cuts
 from raftlog.engine.pauses import PauseState
 from raftlog.errors import CorruptLog, WouldBlock
 from raftlog.wal.spare_files import Spares
+from tests.partitions.broker.storage.references.crashes import WAYS, recover
 from tests.partitions.broker.storage.references.follower import LARGE, SMALL, Follower
-from tests.partitions.broker.storage.references.test_crashes import WAYS, recover
 
 
 @pytest.fixture(autouse=True)

@@ -9,7 +9,7 @@ from partitions.testing import SimCluster
 from raftlog.engine.throughput_limit import DiskSample, ThroughputLimit
 from raftlog.testing.reactor import steady_disk
 from raftlog.testing.throttled_disk import DiskThrottle
-from tests.partitions.kit import batch_of
+from tests.kits.sim.clusters import batch_of
 
 US = MB = 1_000_000
 BATCH_BYTES = 16_000

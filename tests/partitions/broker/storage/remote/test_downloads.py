@@ -12,7 +12,7 @@ from partitions.object_stores.seam import REPEATED_READS_MAX, ObjectStoreUnavail
 from partitions.protocol.records import end_of
 from partitions.testing.object_store import Fate
 from raftlog.errors import ReadFailed
-from tests.partitions.broker.storage.remote.tiered import LARGE, Tiered
+from tests.kits.broker.tiered import LARGE, Tiered
 
 US = 1_000_000
 HANGS = Fate(30 * US, None)

@@ -10,17 +10,7 @@ from partitions.object_stores.seam import ObjectStoreUnavailable
 from partitions.protocol.records import end_of
 from partitions.testing.object_store import Fate
 from raftlog.errors import ReadFailed
-from tests.partitions.broker.storage.remote.tiered import LARGE, Tiered
-
-MIB = 1024 * 1024
-
-
-def remote_log(segments, batches, size):
-    model = Tiered(LARGE)
-    for _ in range(segments):
-        model.fill(batches, size=size)
-    model.move_all()
-    return model
+from tests.partitions.broker.storage.remote.remote_logs import MIB, remote_log
 
 
 @pytest.mark.soak

@@ -10,7 +10,7 @@ from partitions.broker.storage.remote.segments import NO_SEGMENTS
 from partitions.broker.storage.remote.streams import TURN_BYTES, WAIT_US_MAX
 from partitions.protocol.records import end_of
 from partitions.testing.object_store import Fate
-from tests.partitions.broker.storage.remote.test_reader import MIB, remote_log
+from tests.partitions.broker.storage.remote.remote_logs import MIB, remote_log
 
 US = 1_000_000
 

@@ -22,14 +22,8 @@ from partitions.protocol.log_config import LogConfig
 from partitions.protocol.records import ControlType, Record, build_batch, split_batches
 from raftlog.errors import CorruptLog, PeerFault, ReadFailed
 from raftlog.types import EntryKind
-from tests.partitions.broker.storage.kit import (
-    CONFIGURATION,
-    TINY,
-    append_transaction,
-    batch,
-    marker,
-)
-from tests.partitions.broker.storage.remote.tiered import LARGE, Tiered, rows
+from tests.kits.broker.storage import CONFIGURATION, TINY, append_transaction, batch, marker
+from tests.kits.broker.tiered import LARGE, Tiered, rows
 
 
 def copy_snapshot(source, target, chunk_bytes=100):

@@ -22,8 +22,8 @@ from partitions.protocol.log_config import LogConfig
 from raftlog.errors import CorruptLog
 from raftlog.testing.disk import PowerCut
 from raftlog.types import EntryKind
-from tests.partitions.broker.storage.kit import PATH, TINY, random_step, states_of, trim
-from tests.partitions.broker.storage.test_log import fresh
+from tests.kits.broker.storage import PATH, TINY, random_step, states_of, trim
+from tests.partitions.broker.storage.logs import fresh
 from tests.releases import released_code
 
 PRODUCERS = 1000

@@ -7,13 +7,7 @@ from partitions.broker.storage import FileLimits
 from partitions.protocol.records import parse_header
 from raftlog.testing.disk import VirtualDisk
 from raftlog.types import EntryKind
-from tests.partitions.broker.storage.kit import (
-    TINY,
-    Modelled,
-    append_some,
-    append_transaction,
-    states_of,
-)
+from tests.kits.broker.storage import TINY, Modelled, append_some, append_transaction, states_of
 
 PAGED = replace(TINY, segment_bytes=2500, index_interval_bytes=100)
 

@@ -10,9 +10,9 @@ from partitions.broker.storage.tables.catalog import CATALOG_NAME, Catalog
 from partitions.protocol.log_config import LogConfig
 from raftlog.errors import CorruptLog
 from raftlog.testing.disk import PowerCut, VirtualFile
-from tests.partitions.broker.storage.kit import PATH, Modelled
+from tests.kits.broker.storage import PATH, Modelled
+from tests.kits.soak import first
 from tests.partitions.broker.storage.tables.kit import PAGED, check, filled, fresh, grow
-from tests.soak import first
 
 CATALOG = f"{PATH}/{CATALOG_NAME}"
 

@@ -13,9 +13,9 @@ from partitions.protocol.log_config import LogConfig
 from raftlog.errors import CorruptLog, WouldBlock
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.types import EntryKind
-from tests.partitions.broker.storage.kit import PATH, random_step
+from tests.kits.broker.storage import PATH, random_step
+from tests.kits.soak import first
 from tests.partitions.broker.storage.tables.kit import PAGED, check, filled, fresh, grow
-from tests.soak import first
 
 
 @pytest.mark.parametrize("seed", first(2, range(200)))

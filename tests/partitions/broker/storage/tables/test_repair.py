@@ -11,10 +11,11 @@ from partitions.broker.storage.tables.catalog import CATALOG_NAME
 from partitions.broker.storage.tables.repair import repair_of
 from raftlog.errors import CorruptLog
 from raftlog.testing.disk import PowerCut
-from tests.partitions.broker.storage.compaction.test_snapshots import compacted, consume, reopened
-from tests.partitions.broker.storage.kit import PATH
+from tests.kits.broker.storage import PATH
+from tests.kits.soak import first
+from tests.partitions.broker.storage.compaction.compacting_log import consume
+from tests.partitions.broker.storage.compaction.snapshot_checks import compacted, reopened
 from tests.partitions.broker.storage.tables.kit import check, filled, fresh, grow
-from tests.soak import first
 
 
 def scrubbed(log):

@@ -7,8 +7,8 @@ import pytest
 from cli.copying import backups
 from cli.copying.objects import BackupLocation
 from partitions.testing.logs import quiet_logs
-from tests import s3_server
-from tests.partitions.clients.copy.kit import Site
+from tests.kits import s3_server
+from tests.kits.clients.copies import Site
 
 
 @pytest.fixture(scope="module")

@@ -34,8 +34,8 @@ from partitions.protocol.errors import ErrorCode
 from partitions.protocol.records import imported
 from partitions.testing.logs import quiet_logs
 from partitions.testing.object_store import Fate
-from tests.growth import lines_run
-from tests.partitions.clients.copy.kit import SECOND_US, Site, secret, values
+from tests.kits.clients.copies import SECOND_US, Site, secret, values
+from tests.kits.growth import lines_run
 
 DAY_MS = 86_400_000
 SAVED = [b"0", b"1", b"2"]

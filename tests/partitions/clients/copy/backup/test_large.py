@@ -14,8 +14,8 @@ from partitions.clients.registry import topic
 from partitions.protocol.schemas import records
 from partitions.protocol.schemas.records import SchemaValue
 from partitions.testing.logs import quiet_logs
-from tests.growth import lines_run
-from tests.partitions.clients.copy.kit import Site
+from tests.kits.clients.copies import Site
+from tests.kits.growth import lines_run
 
 
 @pytest.fixture

@@ -9,8 +9,8 @@ from partitions.clients.kafka.groups import resets
 from partitions.clients.kafka.groups.descriptions import GroupProtocol
 from partitions.protocol import wire
 from partitions.testing.logs import quiet_logs
-from tests.partitions.clients.copy.kit import Site
-from tests.partitions.clients.copy.stories import names
+from tests.kits.clients.copies import Site
+from tests.kits.clients.copy_stories import names
 
 PLACE = TopicPartition("t", 0)
 

@@ -7,9 +7,9 @@ import pytest
 from partitions.clients.copy.backup import pruning
 from partitions.clients.copy.backup.cycles import BackupCycles
 from partitions.clients.copy.backup.target import BackupTarget
+from tests.kits.clients.copies import mutate
+from tests.kits.soak import first
 from tests.partitions.clients.copy.backup.races import run_seed
-from tests.partitions.clients.copy.kit import mutate
-from tests.soak import first
 
 PRUNE = pruning._Prune
 MUTANTS = {

@@ -33,7 +33,8 @@ from partitions.testing import network
 from partitions.testing.logs import quiet_logs
 from partitions.testing.reading import visible
 from raftlog.testing import reactor
-from tests.partitions.clients.copy.kit import SECOND_US, Site, committed, secret
+from tests.kits.clients.copies import SECOND_US, Site, committed, secret
+from tests.kits.clients.copy_stories import ACLS_ON
 from tests.partitions.clients.copy.restores.model import SCHEMAS, Expectation, is_compacted
 from tests.partitions.clients.copy.restores.source import (
     GROUPS,
@@ -45,7 +46,6 @@ from tests.partitions.clients.copy.restores.source import (
     clean,
     skip_time,
 )
-from tests.partitions.clients.copy.stories import ACLS_ON
 
 RESTORES = 3
 ADVICE_MAX = 12

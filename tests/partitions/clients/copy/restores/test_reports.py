@@ -30,7 +30,7 @@ from partitions.clients.kafka.groups.descriptions import GroupProtocol
 from partitions.protocol import wire
 from partitions.protocol.records import Record
 from partitions.testing.reading import visible
-from tests.partitions.clients.copy.kit import (
+from tests.kits.clients.copies import (
     COMPACTED,
     SCHEMAS,
     committed,
@@ -41,7 +41,7 @@ from tests.partitions.clients.copy.kit import (
     tell,
     values,
 )
-from tests.partitions.clients.copy.stories import transaction
+from tests.kits.clients.copy_stories import transaction
 
 T0 = TopicPartition("t", 0)
 GROUP = configs.ConfigOwnerType.GROUP

@@ -9,9 +9,9 @@ from partitions.clients.copy.backup import (
     planned_groups,
     saved_schemas,
 )
-from tests.partitions.clients.copy.kit import mutate
+from tests.kits.clients.copies import mutate
+from tests.kits.soak import first
 from tests.partitions.clients.copy.restores.simulation import run_seed
-from tests.soak import first
 
 pytestmark = pytest.mark.sim
 

@@ -10,7 +10,7 @@ import fastavro
 import pytest
 
 from partitions.clients.registry import formats
-from tests.partitions.clients.registry.formats.kit import parsed, reasons, record
+from tests.kits.clients.schema_formats import parsed, reasons, record
 
 
 def enum(*symbols: str, **more: object) -> dict[str, object]:

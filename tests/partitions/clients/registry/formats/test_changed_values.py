@@ -5,7 +5,7 @@ import json
 import pytest
 
 from partitions.clients.registry import formats
-from tests.partitions.clients.registry.formats.kit import parsed, record
+from tests.kits.clients.schema_formats import parsed, record
 
 REFUSED = "refused"
 WARNED = "warned"

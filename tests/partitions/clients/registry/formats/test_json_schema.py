@@ -12,7 +12,7 @@ from jsonschema import Draft7Validator
 from pydantic import confloat, conint, create_model
 
 from partitions.clients.registry import formats
-from tests.partitions.clients.registry.formats.kit import parsed, reasons
+from tests.kits.clients.schema_formats import parsed, reasons
 
 STRING, INTEGER, NUMBER = ({"type": name} for name in ("string", "integer", "number"))
 MODERN = {"$schema": "https://json-schema.org/draft/2020-12/schema"}

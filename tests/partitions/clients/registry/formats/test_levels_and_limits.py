@@ -7,7 +7,7 @@ import pytest
 
 from partitions.clients.registry import formats
 from partitions.clients.registry.formats import limits, parsing
-from tests.partitions.clients.registry.formats.kit import parsed, record
+from tests.kits.clients.schema_formats import parsed, record
 
 NARROW, SAME, WIDE = "int", "long", ["null", "long"]
 

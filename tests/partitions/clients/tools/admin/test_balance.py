@@ -11,7 +11,7 @@ from metadata.cluster.decisions.balance import BalancedBroker, BalancedQuantity,
 from partitions.clients.tools.admin.reassignments import balance, moving
 from partitions.clients.tools.admin.reassignments.balance import Plan, Seen, Situation, situation
 from partitions.clients.tools.admin.reassignments.moving import ClusterLayout, PlacementBroker
-from tests.cli.conftest import Runner
+from tests.kits.cli.runner import Runner
 
 A, B = ("a", 0), ("b", 0)
 

@@ -5,7 +5,7 @@ import pytest
 from partitions.clients.tools.admin import broker_views
 from partitions.protocol.health_causes import HealthCause, HealthWarning
 from raftlog.boundary import watching
-from tests.partitions.sim.test_imports import started
+from tests.partitions.sim.tiered_cluster import started
 
 pytestmark = pytest.mark.sim
 

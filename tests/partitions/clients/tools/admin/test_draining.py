@@ -8,7 +8,7 @@ from cli.exits import ExitCode
 from partitions.clients.kafka.sockets import Sockets, run
 from partitions.clients.tools.admin.draining import Leaderships, look, wait_until_drained
 from partitions.protocol import wire
-from tests.cli.conftest import Runner, answering
+from tests.kits.cli.runner import Runner, answering
 
 M, Q = wire.metadata, wire.describe_quorum
 

@@ -11,7 +11,7 @@ from partitions.clients.tools.errors import Failed
 from partitions.clients.tools.librdkafka import clients
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.cli.conftest import answering
+from tests.kits.cli.runner import answering
 
 LATER = 9_999
 REFUSING = answering(

@@ -12,7 +12,7 @@ from cli.commands.group.files import read_csv, to_csv
 from metadata.input.files import InvalidFile
 from partitions.clients.tools.admin.reassignments.files import read_plan, to_document
 from partitions.clients.tools.errors import Failed
-from tests.metadata.input.saving import WAYS, saved
+from tests.kits.metadata.saving import WAYS, saved
 
 EXPORTED = '"x y",t,1,2\ng,t,0,0\n"=a,""b""",t,1,2\n\n'
 """By kafka-consumer-groups 4.4."""

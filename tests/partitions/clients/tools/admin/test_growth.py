@@ -5,7 +5,7 @@ import pytest
 from metadata.cluster.acls import AclOperation
 from partitions.clients.kafka import TopicPartition, authorized, records, topics
 from partitions.protocol.records import Record, build_batch
-from tests.cli.simulated_groups import Broker
+from tests.kits.cli.simulated_groups import Broker
 
 
 @pytest.fixture

@@ -18,29 +18,11 @@ from partitions.clients.tools.admin.draining import set_draining
 from partitions.clients.tools.admin.health import summarize, verdict
 from partitions.clients.tools.admin.redundancy import LaggingGroup
 from partitions.protocol import wire
-from tests.cli.conftest import Runner, answering
+from tests.kits.cli.runner import Runner, answering
+from tests.partitions.clients.tools.admin.health_answers import _M, AT, WELL, asked, topic
 
-AT = {node: Address("host", 9000 + node) for node in (1, 2, 3)}
 REFUSED = ClientError("connection refused", FailureStage.UNREACHABLE)
 SLOW = ClientError("no response within 3 s", FailureStage.NO_RESPONSE)
-_M = wire.metadata
-
-
-def topic(*leaders: int, live: tuple[int, ...] = (1, 2, 3)) -> Any:
-    parts = [
-        _M.MetadataResponsePartition(
-            partition_index=n, leader_id=leader, replica_nodes=[1, 2, 3], isr_nodes=list(live)
-        )
-        for n, leader in enumerate(leaders)
-    ]
-    return _M.MetadataResponseTopic(name="t", partitions=parts)
-
-
-WELL = BrokerView("c", 2, AT, (topic(1, 2, 3),), (1, 2, 3))
-
-
-def asked(*answers: BrokerView | ClientError) -> dict[Address, BrokerView | ClientError]:
-    return dict(zip(AT.values(), answers, strict=True))
 
 
 def finds(monkeypatch: pytest.MonkeyPatch, name: str, result: object) -> None:

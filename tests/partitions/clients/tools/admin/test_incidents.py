@@ -8,7 +8,7 @@ from partitions.broker.replicas.broken_links import LinkWatch
 from partitions.broker.replicas.draining import slow_broker
 from partitions.testing.network import address_of
 from raftlog.metrics.pauses import Pauses
-from tests.partitions.clients.tools.admin.test_redundancy import SECOND_US, counted, document
+from tests.partitions.clients.tools.admin.health_reports import SECOND_US, counted, document
 
 
 def wait(cluster, seconds):

@@ -12,8 +12,8 @@ from partitions.clients.tools.admin.queues.replay import Replay
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.records import Record, build_batch
 from partitions.testing.command import Killed, SimCommand
-from tests.partitions.clients.tools.admin.test_replay import DEAD, QUEUE, Shop
-from tests.partitions.sim.stories import assert_catches
+from tests.kits.sim.stories import assert_catches
+from tests.partitions.clients.tools.admin.dead_letters import DEAD, QUEUE, Shop
 
 ORDERS = TopicPartition("orders", 0)
 GROUP = configs.ConfigOwnerType.GROUP

@@ -4,7 +4,7 @@ from partitions.clients.kafka import TopicPartition
 from partitions.clients.kafka.sockets import run
 from partitions.clients.tools.admin.queues.origins import PAGE_BYTES, read_page
 from partitions.protocol.records import Codec, Record, build_batch
-from tests.partitions.clients.kafka.scripted import ScriptedKafka
+from tests.kits.clients.scripted import ScriptedKafka
 
 
 def test_a_page_does_not_grow_with_the_compression_ratio():

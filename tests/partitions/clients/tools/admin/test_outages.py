@@ -18,9 +18,9 @@ from partitions.testing import SimCluster
 from partitions.testing.network import US
 from raftlog.testing.disk import VirtualDisk
 from raftlog.volumes import Volume
-from tests.partitions.broker.storage.kit import batch
-from tests.partitions.clients.tools.admin.test_health import AT, WELL, asked, topic
-from tests.partitions.clients.tools.admin.test_redundancy import document
+from tests.kits.broker.storage import batch
+from tests.partitions.clients.tools.admin.health_answers import AT, WELL, asked, topic
+from tests.partitions.clients.tools.admin.health_reports import document
 
 
 def wait(cluster: SimCluster, duration_us: int) -> None:

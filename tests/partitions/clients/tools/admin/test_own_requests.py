@@ -10,8 +10,8 @@ from partitions.clients.kafka import ANY, ClientError, TopicPartition, tiering
 from partitions.protocol import wire
 from partitions.protocol.records import Record, build_batch
 from raftlog.testing.reactor import EPOCH_MS
-from tests.partitions.clients.tools.admin.test_tiering import SETTINGS, TIERED, batch
-from tests.waiting import run_until
+from tests.kits.waiting import run_until
+from tests.partitions.clients.tools.admin.tiered_topics import SETTINGS, TIERED, batch
 
 pytestmark = pytest.mark.parametrize("simulated", [SETTINGS], indirect=True, ids=[""])
 

@@ -1,34 +1,24 @@
 """A replica counts only if it has caught up: in health, in the metrics, and before a stop."""
 
-import json
-from collections import Counter
 from functools import partial
 from random import Random
-from types import SimpleNamespace
 
 import pytest
 
 from cli.exits import ExitCode
 from jepsen.simulated.mistakes import until
-from partitions.broker.assembly.operations import sources_of
-from partitions.broker.ops import cluster_metrics, endpoints, http, stopping
+from partitions.broker.ops import endpoints, http, stopping
 from partitions.broker.ops.health import CertificateExpiry
-from partitions.broker.ops.requests import RequestCounters
 from partitions.broker.replicas import broken_links, redundancy
 from partitions.broker.replicas.redundancy import RiskCause, StopRisk, is_in_sync
 from partitions.broker.replicas.reliability import LAG_MAX_US, find_flaw
 from partitions.testing import SimCluster
-from tests.cli.conftest import send_commands_to
-from tests.partitions.broker.storage.kit import batch
-from tests.partitions.sim.test_identities import restart_on
+from tests.kits.broker.storage import batch
+from tests.kits.cli.runner import send_commands_to
+from tests.partitions.clients.tools.admin.health_reports import SECOND_US, counted, document
+from tests.partitions.sim.restarts import restart_on
 
-SECOND_US = 1_000_000
 CLOSED = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
-
-
-def document(quorate, words: str) -> tuple[int, dict]:
-    result = quorate(*words.split(), "--output", "json")
-    return result.code, json.loads(result.out)
 
 
 def risks_of(found: dict) -> list[tuple[str, str]]:
@@ -247,15 +237,6 @@ def test_a_majority_in_one_rack_is_a_warning(quorate, quiet, monkeypatch):
     assert "warning: 2 partitions with a majority in one rack" in status.err
     assert "warning: the metadata quorum has a majority in one rack" in status.err
     assert counted(cluster) == {"majority_in_one_rack": 3}
-
-
-def counted(cluster: SimCluster) -> dict[str, int]:
-    """The sums of the metric of warnings that are not 0."""
-    sums = Counter()
-    for broker in cluster.running():
-        seen = SimpleNamespace(sources=sources_of(broker.broker, RequestCounters(), list))
-        sums.update({cause: count for (cause,), count in cluster_metrics._warnings(seen)})
-    return dict(+sums)
 
 
 def test_certificates_that_end_soon_are_a_warning(quorate, simulated):

@@ -4,12 +4,9 @@ import socket
 import ssl
 import subprocess
 import threading
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import pytest
-import trustme
 from confluent_kafka import KafkaException, Producer
 
 from cli.shared_options import Address, Target
@@ -22,10 +19,9 @@ from partitions.clients.tools.client_settings.security import parse
 from partitions.clients.tools.errors import Failed
 from partitions.clients.tools.librdkafka import clients
 from partitions.protocol import wire
-from tests.partitions.clients.kafka.kit import PATIENCE_S, server
+from tests.kits.clients.kafka import PATIENCE_S, server
+from tests.kits.clients.tls_server import AUTHORITY, tls
 from tests.platforms import openssl_pointer
-
-AUTHORITY = trustme.CA()
 
 
 def why_not(address: Address, **settings: str) -> str:
@@ -91,25 +87,6 @@ def test_a_port_with_authentication_tells_its_versions_first(quorate) -> None:
     with server(serve) as address:
         result = quorate("acl", "create", "alice", "--produce", "t", "-b", str(address))
     assert (result.code, "set security.protocol" in result.err) == (1, True), result
-
-
-def tls(leaf: trustme.LeafCert, curve: str = "", **more: Any) -> Callable[[socket.socket], None]:
-    """A server with this certificate."""
-    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-    leaf.configure_cert(context)
-    if curve:
-        context.set_ecdh_curve(curve)
-    for name, value in more.items():
-        setattr(context, name, value)
-
-    def serve(connection: socket.socket) -> None:
-        try:
-            with context.wrap_socket(connection, server_side=True) as secure:
-                secure.recv(4096)
-        except OSError:
-            return  # the client tells why
-
-    return serve
 
 
 def test_certificates(tmp_path: Path) -> None:

@@ -5,7 +5,6 @@ import json
 import pytest
 
 from cli.exits import ExitCode
-from metadata.cluster.quorum.controller_operations import CREATE_ACLS
 from metadata.cluster.records import Acl
 from metadata.cluster.settings.security import AUTHORIZER
 from partitions.clients.kafka import ANY, ClientError, TopicPartition, configs, tiering
@@ -22,17 +21,11 @@ from partitions.testing import SimCluster, broker
 from partitions.testing.object_store import Fate
 from partitions.testing.tiering import folder_of
 from raftlog.testing.reactor import EPOCH_MS
-from tests.waiting import run_until
+from tests.kits.waiting import run_until
+from tests.partitions.clients.tools.admin.tiered_topics import SETTINGS, TIERED, allow_only, batch
 
-SETTINGS = {"remote.log.storage.url": "s3://b", "remote.log.manager.task.interval.ms": "200"}
-SETTINGS["remote.log.storage.secret.key"] = "sesame"
-TIERED = {"remote.storage.enable": "true", "segment.bytes": "1024", "retention.ms": "-1"}
 RECORDS, FIRST = 20, 3
 pytestmark = pytest.mark.parametrize("simulated", [SETTINGS], indirect=True, ids=[""])
-
-
-def batch(number, **fields):
-    return bytes(build_batch([Record(value=b"%600d" % number)], base_timestamp=EPOCH_MS, **fields))
 
 
 def lost_cluster(name, batch=batch, own=TIERED, settings=SETTINGS):
@@ -213,13 +206,6 @@ def test_to_resume_takes_the_permission_to_delete_records(simulated):
     allow_only(cluster, Acl(2, "t", 3, "User:*", "*", 11, 3))  # ALTER_CONFIGS
     with pytest.raises(ClientError, match="TOPIC_AUTHORIZATION_FAILED"):
         resume(0)
-
-
-def allow_only(cluster, acl):
-    replies = []
-    controller = cluster.brokers[1].broker.control.access
-    controller.call(CREATE_ACLS, {"items": [{"acl": list(acl)}]}, replies.append)
-    run_until(cluster, lambda: replies)
 
 
 def test_too_many_partitions_are_refused_with_the_limit(quorate, simulated, monkeypatch, ask):

@@ -1,11 +1,3 @@
-import pytest
+from tests.kits.clients.registry_server import registry
 
-from tests.partitions.clients.tools.registry_client.kit import prepared
-
-
-@pytest.fixture
-def registry(monkeypatch):
-    """The commands of the test find it in the environment."""
-    with prepared() as server:
-        monkeypatch.setenv("QUORATE_SCHEMA_REGISTRY", server.url)
-        yield server
+__all__ = ["registry"]

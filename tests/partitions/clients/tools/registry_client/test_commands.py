@@ -6,7 +6,7 @@ import pytest
 
 from metadata.input.files import InvalidFile
 from partitions.clients.tools.registry_client.files import read_schema
-from tests.partitions.clients.tools.registry_client.kit import ORDER, PLACE
+from tests.kits.clients.registry_client import ORDER, PLACE
 
 CHECK = "POST /compatibility/subjects/place/versions"
 

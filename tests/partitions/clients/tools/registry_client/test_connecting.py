@@ -10,7 +10,7 @@ import trustme
 from cli.shared_options import registry_option, target_options
 from partitions.clients.tools.errors import Failed
 from partitions.clients.tools.registry_client.connecting import RegistryServer, registry_of
-from tests.partitions.clients.tools.registry_client.kit import prepared
+from tests.kits.clients.registry_client import prepared
 
 ALICE = "Basic YWxpY2U6cHc="
 KAFKA = "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.username=alice\nsasl.password=pw\n"

@@ -28,8 +28,8 @@ from partitions.clients.registry import formats
 from partitions.clients.tools.registry_client.client import RegistryClient
 from partitions.clients.tools.registry_client.connecting import registry_of
 from raftlog import launcher
-from tests.partitions.clients.registry.formats.kit import record
-from tests.partitions.clients.tools.tables.kit import integer, target_of, text
+from tests.kits.clients.schema_formats import record
+from tests.kits.clients.tables import integer, target_of, text
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 

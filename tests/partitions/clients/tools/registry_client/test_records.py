@@ -22,7 +22,7 @@ from partitions.clients.tools.registry_client.serdes import (
     UnknownSchema,
     frame_of,
 )
-from tests.partitions.clients.tools.registry_client.kit import TEA
+from tests.kits.clients.registry_client import TEA
 
 VALUE = {"item": "tea", "to": {"zip": 5}}
 encoder = partial(RegistryEncoder, warn=pytest.fail)

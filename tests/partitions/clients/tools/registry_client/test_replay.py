@@ -11,7 +11,7 @@ from partitions.clients.tools.registry_client.client import RegistryClient
 from partitions.clients.tools.registry_client.connecting import registry_of
 from partitions.clients.tools.registry_client.encoding import RegistryEncoder
 from partitions.clients.tools.registry_client.serdes import RegistryDecoder, frame_of
-from tests.partitions.clients.tools.tables.kit import publish, record, target_of
+from tests.kits.clients.tables import publish, record, target_of
 
 DEPOSIT, WITHDRAWAL = (record(f"bank.{name}", n="int") for name in ("Deposit", "Withdrawal"))
 PROTO = 'syntax = "proto3"; package bank; message Deposit { int32 n = 1; }'

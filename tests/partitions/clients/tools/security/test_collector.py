@@ -1,7 +1,7 @@
 """The ports at which `quorate security check` looks for certificates."""
 
 from partitions.clients.tools.security.collector import _secure_ports
-from tests.partitions.clients.tools.security.test_rules import settings
+from tests.partitions.clients.tools.security.settings import settings
 
 
 def test_a_port_on_all_interfaces_is_reached_at_the_host_of_its_broker() -> None:

@@ -5,34 +5,15 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from metadata.cluster.scram_credentials import ITERATIONS_USUAL
-from metadata.cluster.settings import BrokerSettings, load_settings
+from metadata.cluster.settings import load_settings
 from partitions.clients.tools.security.facts import AllowingAcl, BrokerFacts, Facts
 from partitions.clients.tools.security.rules import findings
 from raftlog.engine.network.certificates import Certificate
+from tests.partitions.clients.tools.security.settings import settings
 
 NOW = datetime(2026, 12, 24, tzinfo=UTC)
-AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
-CLOSED = {
-    "node.id": "1",
-    "log.dirs": "/data",
-    "listeners": "SECURE://b1.example:9093",
-    "listener.security.protocol.map": "SECURE:SASL_SSL",
-    "peer.listener": "b1.example:9192",
-    "security.inter.broker.protocol": "SSL",
-    "ssl.keystore.location": "/own.pem",
-    "ssl.truststore.location": "/ca.pem",
-    "authorizer.class.name": AUTHORIZER,
-    "super.users": "User:admin",
-    "unsafe.open.store": "true",  # It has no store.
-}
 LOCAL_PEERS = {"security__inter__broker__protocol": "PLAINTEXT", "peer__listener": "[::1]:9192"}
 PLAIN_USERS = 'org.apache.kafka.common.security.plain.PlainLoginModule required user_a="b";'
-
-
-def settings(**changes: str) -> BrokerSettings:
-    """Those of a closed broker, with changes; two underscores stand for a dot."""
-    changed = {name.replace("__", "."): value for name, value in changes.items()}
-    return load_settings(flags={**CLOSED, **changed})
 
 
 def problems(facts: Facts) -> list[str]:

@@ -1,11 +1,4 @@
-import pytest
+from tests.kits.clients.registry_server import registry
+from tests.kits.clients.table_topics import topics
 
-from tests.partitions.clients.tools.registry_client.conftest import registry
-from tests.partitions.clients.tools.tables.memory import Topics
-
-__all__ = ["registry"]
-
-
-@pytest.fixture
-def topics(monkeypatch, registry, quorate):
-    return Topics(monkeypatch, registry, quorate)
+__all__ = ["registry", "topics"]

@@ -13,7 +13,7 @@ from partitions.clients.registry import formats
 from partitions.clients.tools.tables.formats import avro_columns
 from partitions.clients.tools.tables.formats.avro import COLUMNS_FROM, AvroDecoder
 from partitions.clients.tools.tables.formats.decoding import MISFITS
-from tests.partitions.clients.tools.tables.kit import (
+from tests.kits.clients.tables import (
     REFUSED,
     avro,
     comparable,

@@ -8,7 +8,7 @@ import pytest
 
 from partitions.clients.tools.errors import Invalid
 from partitions.clients.tools.tables.formats.json_values import JsonDecoder, read_at_once
-from tests.partitions.clients.tools.tables.kit import (
+from tests.kits.clients.tables import (
     REFUSED,
     comparable,
     damaged,

@@ -25,15 +25,9 @@ from partitions.clients.tools.tables.snapshot import TopicSnapshot
 from partitions.clients.tools.target import Target
 from partitions.protocol.records import Record, build_batch
 from raftlog.addresses import Address
-from tests.live.waiting import wait_for
-from tests.partitions.clients.tools.registry_client.kit import TEA
-from tests.partitions.clients.tools.tables.reading import (
-    CHECKS,
-    HOUR_MS,
-    PATIENCE_S,
-    START_MS,
-    Topic,
-)
+from tests.kits.clients.registry_client import TEA
+from tests.kits.clients.table_reading import CHECKS, HOUR_MS, PATIENCE_S, START_MS, Topic
+from tests.kits.live.waiting import wait_for
 
 pytestmark = pytest.mark.live
 LARGE = 2**62 + 1

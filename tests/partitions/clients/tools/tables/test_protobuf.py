@@ -6,11 +6,10 @@ from random import Random
 import pytest
 from google.protobuf.message import DecodeError
 from google.protobuf.message_factory import GetMessageClass
-from google.protobuf.unknown_fields import UnknownFieldSet
 
 from partitions.clients.registry import formats
 from partitions.clients.tools import extras
-from tests.partitions.clients.tools.tables.kit import (
+from tests.kits.clients.tables import (
     REFUSED,
     comparable,
     damaged,
@@ -22,6 +21,7 @@ from tests.partitions.clients.tools.tables.kit import (
     seeds,
     text,
 )
+from tests.partitions.clients.tools.tables.protobuf_fields import fields_of
 
 SCALARS = {
     **dict.fromkeys(("int32", "sint32", "sfixed32"), lambda random: integer(random, 32)),
@@ -63,32 +63,6 @@ def drawn(random):
         return {f"f{n}": draw(inner, label) for n, label, inner in random.sample(messages[kind], 4)}
 
     return source, draw
-
-
-def fields_of(message):
-    if any(x.field_number in message.DESCRIPTOR.fields_by_number for x in UnknownFieldSet(message)):
-        raise DecodeError
-
-    def one(field, value):
-        if field.enum_type:
-            return {0: "RED", -3: "BLUE"}.get(value, str(value))
-        if field.type == field.TYPE_STRING and isinstance(value, bytes):
-            raise DecodeError  # proto2 lets a string pass that is not UTF-8.
-        return fields_of(value) if field.message_type else value
-
-    def whole(field, value):
-        if hasattr(value, "items"):
-            key, item = field.message_type.fields
-            return {one(key, name): one(item, value[name]) for name in value}
-        if field.is_repeated:
-            return [one(field, each) for each in value]
-        return (
-            None if field.has_presence and not message.HasField(field.name) else one(field, value)
-        )
-
-    return {
-        each.name: whole(each, getattr(message, each.name)) for each in message.DESCRIPTOR.fields
-    }
 
 
 def by_protobuf(kind, data):

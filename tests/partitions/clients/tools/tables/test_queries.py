@@ -14,7 +14,7 @@ from quorate import UnreadableRecord
 
 from partitions.clients.registry import formats
 from partitions.clients.tools.tables.formats.avro import COLUMNS_FROM
-from tests.partitions.clients.tools.tables.kit import avro, framed, publish, record, seeds
+from tests.kits.clients.tables import avro, framed, publish, record, seeds
 
 USUAL = {
     "n": lambda random: random.randrange(9),

@@ -5,7 +5,7 @@ from quorate import read_table
 
 from partitions.clients.tools.errors import Invalid
 from partitions.clients.tools.tables import query, table
-from tests.partitions.clients.tools.tables.memory import NOWHERE
+from tests.kits.clients.table_memory import NOWHERE
 
 
 class Chosen(Exception):

@@ -15,7 +15,7 @@ from partitions.clients.registry import formats
 from partitions.clients.tools import errors
 from partitions.clients.tools.tables import usage
 from partitions.clients.tools.tables.formats.arrow_types import FIELDS_MAX
-from tests.partitions.clients.tools.tables.kit import avro, framed, publish, record, seeds
+from tests.kits.clients.tables import avro, framed, publish, record, seeds
 
 NODE = {"properties": {"s": {"type": "string"}, "o": {"$ref": "#"}}}
 PROTO = 'syntax = "proto3"; import "google/protobuf/struct.proto"; message M {{ {} o = 1; {} }}'

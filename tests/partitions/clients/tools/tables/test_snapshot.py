@@ -8,7 +8,7 @@ from partitions.clients.tools.tables.fetching import DeletedRange
 from partitions.clients.tools.tables.options import TableOptions
 from partitions.clients.tools.tables.snapshot import TopicSnapshot
 from partitions.clients.tools.target import Target
-from tests.partitions.clients.kafka.scripted import LEADER, ScriptedKafka
+from tests.kits.clients.scripted import LEADER, ScriptedKafka
 
 
 @pytest.mark.parametrize(

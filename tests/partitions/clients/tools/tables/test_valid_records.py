@@ -12,16 +12,7 @@ import pyarrow as pa
 import pytest
 from pydantic import ConfigDict, create_model
 
-from tests.partitions.clients.tools.tables.kit import (
-    REFUSED,
-    avro,
-    decoded,
-    framed,
-    publish,
-    record,
-    rows,
-    seeds,
-)
+from tests.kits.clients.tables import REFUSED, avro, decoded, framed, publish, record, rows, seeds
 
 COLOUR = Enum("Colour", {"RED": "red", "BLUE": "blue"})
 LEAVES = [

@@ -16,7 +16,7 @@ from quorate import UnreadableRecord
 
 from partitions.clients.registry import formats
 from partitions.clients.tools.tables.formats.avro import COLUMNS_FROM
-from tests.partitions.clients.tools.tables.kit import (
+from tests.kits.clients.tables import (
     REFUSED,
     avro,
     comparable,
@@ -29,7 +29,7 @@ from tests.partitions.clients.tools.tables.kit import (
     seeds,
     text,
 )
-from tests.partitions.clients.tools.tables.test_protobuf import fields_of
+from tests.partitions.clients.tools.tables.protobuf_fields import fields_of
 
 PROMOTED = {"int": ["long", "double"], "float": ["double"], "string": ["bytes"]}
 DEFAULTS = {"int": 7, "long": -8, "float": 0.5, "double": 0.1, "string": "é", "boolean": True}

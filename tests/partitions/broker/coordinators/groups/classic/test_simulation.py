@@ -2,10 +2,10 @@
 
 import pytest
 
+from tests.kits.soak import first
 from tests.partitions.broker.coordinators.groups.classic.mutants import MUTANTS, Mutant
 from tests.partitions.broker.coordinators.groups.classic.oracle import Violation
 from tests.partitions.broker.coordinators.groups.classic.world import World
-from tests.soak import first
 
 SECONDS = 240
 MUTANT_SEEDS = 60

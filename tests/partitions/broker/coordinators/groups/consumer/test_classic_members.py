@@ -17,7 +17,7 @@ from partitions.broker.coordinators.groups.consumer import classic_members
 from partitions.broker.coordinators.groups.consumer.group import ConsumerGroup
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from tests.partitions.broker.coordinators.groups.consumer.test_group import (
+from tests.partitions.broker.coordinators.groups.consumer.group import (
     SETTINGS,
     Group,
     described,

@@ -32,8 +32,8 @@ from partitions.broker.coordinators.groups.settings import ConsumerGroupSettings
 from partitions.broker.coordinators.runtime.state import StateChange
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode, KafkaError
+from tests.kits.soak import first
 from tests.partitions.broker.coordinators.groups.consumer.topics import FakeTopics
-from tests.soak import first
 
 SESSION_MS = 10_000
 SETTINGS = ConsumerGroupSettings(session_timeout_ms=SESSION_MS)

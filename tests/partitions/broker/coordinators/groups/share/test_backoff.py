@@ -14,7 +14,7 @@ from partitions.broker.coordinators.groups.share.share_partition import (
 )
 from partitions.broker.coordinators.groups.share.state_records import ShareKey
 from partitions.protocol.redelivery_backoff import RedeliveryBackoff
-from tests.partitions.broker.coordinators.groups.share.test_share_partition import fetch, new
+from tests.partitions.broker.coordinators.groups.share.share_partition import fetch, new
 
 BACKOFF = RedeliveryBackoff(first_us=1000, max_us=5000, factor=2.0)
 _, ACCEPT, RELEASE, REJECT, _, UNUSED = AcknowledgeType

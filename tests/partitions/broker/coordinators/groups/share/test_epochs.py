@@ -19,7 +19,7 @@ from partitions.broker.coordinators.groups.share.state_records import (
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.internal_topics import SHARE_GROUP_STATE
 from partitions.protocol.records import Record, build_batch, iter_records, stamp
-from tests.partitions.broker.api.groupkit import go_on
+from tests.kits.broker.groups import go_on
 from tests.partitions.broker.api.share_groups.kit import GROUP, Member, error_of, sharing
 
 KEY = ShareKey(GROUP, b"t".ljust(16, b"\0"), 0)

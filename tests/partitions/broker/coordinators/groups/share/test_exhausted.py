@@ -21,7 +21,7 @@ from partitions.broker.ops.warnings import of_share_groups
 from partitions.protocol import wire
 from partitions.protocol.health_causes import HealthCause
 from partitions.protocol.redelivery_backoff import RedeliveryBackoff
-from tests.partitions.broker.api.groupkit import go_on
+from tests.kits.broker.groups import go_on
 from tests.partitions.broker.api.share_groups.kit import GROUP, Member, heartbeat, sharing
 
 

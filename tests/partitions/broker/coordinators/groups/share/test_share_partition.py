@@ -17,8 +17,9 @@ from partitions.broker.coordinators.groups.share.share_partition import (
     _available,
 )
 from partitions.protocol.errors import ErrorCode, KafkaError
-from tests import soak
+from tests.kits import soak
 from tests.partitions.broker.coordinators.groups.share.one_by_one import History
+from tests.partitions.broker.coordinators.groups.share.share_partition import fetch, new
 
 ACCEPT, RELEASE, REJECT = (
     [AcknowledgeType.ACCEPT],
@@ -26,23 +27,6 @@ ACCEPT, RELEASE, REJECT = (
     [AcknowledgeType.REJECT],
 )
 STEPS = 150
-
-
-def new(start: int = 0, **limits: Any) -> SharePartition:
-    return SharePartition(DurableState(start), ShareLimits(**limits))
-
-
-def fetch(
-    partition: SharePartition, member: str = "a", records: int = 500, size: int = 10
-) -> list[tuple[int, int, int]]:
-    """Read three batches of `size` records, and acquire some for the member."""
-    offset = partition.next_offset()
-    if offset is None:
-        return []
-    base = offset - offset % size
-    batches = [(base + n * size, base + n * size + size - 1) for n in range(3)]
-    read = ShareRead(offset, base + 3 * size, batches)
-    return list(partition.acquire(member, 0, read, records))
 
 
 @pytest.mark.parametrize("seed", soak.first(20, range(60)))

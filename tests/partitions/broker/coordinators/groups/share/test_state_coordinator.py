@@ -10,7 +10,6 @@ from partitions.broker.coordinators.groups.share.share_partition import (
     RecordState,
     StateBatch,
 )
-from partitions.broker.coordinators.groups.share.state_coordinator import ShareStateCoordinator
 from partitions.broker.coordinators.groups.share.state_records import (
     NO_OFFSET,
     ShareKey,
@@ -18,13 +17,12 @@ from partitions.broker.coordinators.groups.share.state_records import (
 )
 from partitions.broker.coordinators.runtime.state import BadRecord, StateChange
 from partitions.protocol.errors import ErrorCode
-from partitions.protocol.internal_topics import SHARE_GROUP_STATE
 from partitions.protocol.records import build_batch, parse_header
 from partitions.protocol.records.record import Record
-from tests.partitions.broker.api.fakes import FakeReplica, FakeServices
-from tests.partitions.broker.api.groupkit import go_on
+from tests.kits.broker.fakes import FakeReplica
+from tests.kits.broker.groups import go_on
+from tests.partitions.broker.coordinators.groups.share.state_coordinator import KEY, Broker
 
-KEY = ShareKey("g", b"t" * 16, 3)
 STATE = DurableState(5, (StateBatch(7, 9, RecordState.ACKNOWLEDGED, 0),))
 INT32, INT64 = st.integers(0, 2**31 - 1), st.integers(-1, 2**63 - 1)
 BATCHES = st.builds(
@@ -67,37 +65,6 @@ def test_kafka_s_updates_are_not_read() -> None:
     assert records.decode(b"\0\1" + records.encode_key(KEY)[2:], b"") is None
     with pytest.raises(BadRecord):
         records.decode(records.encode_key(KEY), b"\0\1")
-
-
-class Broker:
-    """Has the coordinator of the only partition, whose log can be loaded again."""
-
-    def __init__(self) -> None:
-        self.services = FakeServices()
-        (self.replica,) = self.services.add_topic(SHARE_GROUP_STATE)
-        self.load()
-
-    def load(self) -> None:
-        """The leader of the next epoch."""
-        self.replica.leader_epoch += 1
-        self.services.share_states.leadership(self.replica)
-        self.services.reactor.settle()
-
-    @property
-    def coordinator(self) -> ShareStateCoordinator:
-        return self.services.share_states.at(0)
-
-    def read(self, epoch: int) -> tuple[ErrorCode, ShareSnapshot | None]:
-        found: list[tuple[ErrorCode, ShareSnapshot | None]] = []
-        self.coordinator.read(KEY, epoch, lambda *answer: found.append(answer))
-        go_on(self.services)
-        return found[0]
-
-    def write(self, value: ShareSnapshot, **how) -> ErrorCode:
-        found: list[ErrorCode] = []
-        self.coordinator.write(KEY, value, found.append, **how)
-        go_on(self.services)
-        return found[0]
 
 
 @pytest.fixture

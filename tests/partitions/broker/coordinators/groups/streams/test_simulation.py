@@ -18,9 +18,9 @@ from partitions.broker.coordinators.groups.streams.requests import StreamsAnswer
 from partitions.broker.coordinators.groups.streams.tasks import TaskRole, Tasks
 from partitions.broker.coordinators.runtime.state import StateChange
 from partitions.protocol.errors import ErrorCode, KafkaError
+from tests.kits.soak import first
 from tests.partitions.broker.coordinators.groups.consumer.topics import FakeTopics
 from tests.partitions.broker.coordinators.groups.streams.application import NO_TASKS, joining
-from tests.soak import first
 
 SESSION_MS = 10_000
 SETTINGS = StreamsGroupSettings(session_timeout_ms=SESSION_MS, initial_rebalance_delay_ms=1_000)

@@ -1,0 +1,3 @@
+"""Settings of brokers that check ACLs."""
+
+ACLS = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}

@@ -1,0 +1,1 @@
+"""For tests that run commands."""

@@ -1,0 +1,1 @@
+"""For tests of our clients and tools."""

@@ -1,0 +1,1 @@
+"""Real brokers, and the clients and servers around them."""

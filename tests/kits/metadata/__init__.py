@@ -1,0 +1,1 @@
+"""Samples of a cluster's metadata and settings."""

@@ -1,0 +1,34 @@
+"""etcd 3.6, built from its Go module: conda-forge and PyPI only have older releases."""
+
+import shutil
+import subprocess
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from jepsen.systems.kafka_jars import MissingTool
+from tests.kits.programs import conda
+
+MODULE = "go.etcd.io/etcd/server/v3"
+VERSION = "v3.6.18"
+BUILD_S = 1800
+PATH = conda.ROOT / "etcd36" / "bin" / "etcd"
+
+
+def program() -> Path:
+    """The server, which is built at the first call. Raises MissingTool."""
+    path = PATH
+    if path.exists():
+        return path
+    if shutil.which("go") is None:
+        raise MissingTool(f"etcd {VERSION} is built from its source: install Go")
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with TemporaryDirectory(dir=path.parent) as name:
+        for step in ("mod init reference", f"get {MODULE}@{VERSION}", f"build -o etcd {MODULE}"):
+            command = ["go", *step.split()]
+            done = subprocess.run(
+                command, cwd=name, capture_output=True, text=True, timeout=BUILD_S, check=False
+            )
+            if done.returncode:
+                raise MissingTool(f"go {step} has failed: {done.stderr.strip()[-300:]}")
+        Path(name, "etcd").rename(path)
+    return path

@@ -1,0 +1,1 @@
+"""Processes, signals and meshes for tests of hosts."""

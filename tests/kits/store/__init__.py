@@ -1,0 +1,1 @@
+"""Members and clients of the store, and etcd beside it."""
