@@ -12,8 +12,6 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from metadata.store.errors import Unavailable
-from metadata.store.operations import Delete, Operation, Range, Txn
-from metadata.store.state.keyspace import Keyspace
 from metadata.store.state.results import RangeRows
 from metadata.store.state.rows import KEY, VALUE, Row
 from metadata.store.state.sessions import size
@@ -35,16 +33,14 @@ class LargeAnswers:
     def __init__(self, reactor: Reactor) -> None:
         self._reactor = reactor
         self._open: dict[tuple[int, int], tuple[Iterator[tuple[int, Row]], Timer]] = {}
-        self.clients: set[int] = set()
-        """The clients that accept answers in parts. Those of earlier releases do not."""
 
     def offer(self, client: int, result: Any) -> Any:
         """Return what to send to a client for the result of its read or write.
 
         A small result is sent as it is. In a large one, the keys and values are replaced by
-        placeholders, and the client fetches them with `part`, if it supports that.
+        placeholders, and the client fetches them with `part`.
         """
-        if client not in self.clients or size([result]) <= WHOLE_BYTES_MAX:
+        if size([result]) <= WHOLE_BYTES_MAX:
             return _plain(result)
         if len(self._open) >= OPEN_MAX:
             self._end(next(iter(self._open)))
@@ -69,7 +65,6 @@ class LargeAnswers:
 
     def disconnected(self, client: int) -> None:
         """Drop the unread answers of a client whose connection was closed."""
-        self.clients.discard(client)
         for key in [key for key in self._open if key[0] == client]:
             self._end(key)
 
@@ -127,17 +122,3 @@ class Assembly:
                 return self._slots[outline["row"]][0]
             return self._slots[outline["rows"]]
         return [self.whole(each) for each in outline] if type(outline) is list else outline
-
-
-def read_bytes(keys: Keyspace, operation: Operation, most: int) -> int:
-    """Estimate the size of the answer that a write would get now. Counting stops above `most`."""
-    if type(operation) is Txn:
-        branches = operation.then, operation.otherwise
-        return max(sum(read_bytes(keys, each, most) for each in branch) for branch in branches)
-    if type(operation) is Range:
-        if operation.count_only:
-            return 0
-    elif type(operation) is not Delete or not operation.previous:
-        return 0
-    keys_only = type(operation) is Range and operation.keys_only
-    return RangeRows(list(keys.batches(operation.key, operation.end)), keys_only).size(most, 64)

@@ -20,9 +20,10 @@
 | `login`         | [user, password]               | null                                      |
 | `describe_auth` | [what, name]                   | the result of `KeyPermissions.describe`   |
 
-Members also send each other `introduce` and `is_needed`, which `bootstrap` describes. After
-`in_parts`, the results of `write` and `read` may come in parts (`large_answers`). In `read`, a null
-age accepts any staleness. In `status`, null requests the fields of feature level 1.
+Members also send each other `introduce` and `is_needed`, which `bootstrap` describes. The
+results of `write` and `read` may come in parts (`large_answers`). `in_parts` does nothing: 0.13.0
+sends it, and its members need it before they answer in parts. In `read`, a null age accepts any
+staleness. In `status`, null requests the fields of feature level 1.
 
 `changes` is a long poll that waits for up to POLL_US, so nothing is queued for slow clients. The
 first revision in its answer is the one up to which the client has seen all changes. `progress`
@@ -30,7 +31,7 @@ makes a pending poll return now, even without changes. A `watch` with a number t
 restarts that watch.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any, Final
 
@@ -46,7 +47,6 @@ from metadata.store.errors import (
     LoginRequired,
     Refused,
     StoreError,
-    TooLarge,
     Unavailable,
 )
 from metadata.store.large_answers import (
@@ -54,7 +54,6 @@ from metadata.store.large_answers import (
     PART_ROWS,
     WHOLE_BYTES_MAX,
     LargeAnswers,
-    read_bytes,
 )
 from metadata.store.lessor import LEASE_ID
 from metadata.store.member import StoreMember
@@ -72,7 +71,7 @@ from metadata.store.stale_snapshots import parts_of_replica, refused_parts
 from metadata.store.state.machine import checked_write, with_actor
 from metadata.store.state.ranges import Steps, select
 from metadata.store.state.results import RangeRows
-from metadata.store.state.rows import KEY, VALUE, Row
+from metadata.store.state.rows import KEY, VALUE
 from metadata.store.state.transactions import ROW_BYTES, is_plain_key, read
 from metadata.store.watchers import Changes, Watcher
 from metadata.store.writes import SKIP_REVISION
@@ -84,10 +83,6 @@ from raftlog.time_slices import TimeSlices
 from raftlog.types import ReplicaId
 
 POLL_US: Final = 5_000_000
-ANSWER_BYTES_MAX: Final = 4 * 1024 * 1024
-ROWS_MAX: Final = 10_000
-"""A read returns at most this many keys, and about ANSWER_BYTES_MAX bytes, to a client that does
-not support fetching a large answer in several parts."""
 SLICE_US: Final = 2_000
 STATUS_FIELDS_MIN: Final = 9
 NEEDS: Final = {
@@ -148,7 +143,7 @@ class StoreService:
         self._large = LargeAnswers(reactor)
         self._work = TimeSlices(reactor, SLICE_US)
         for operation, arguments, serve in (
-            ("in_parts", ANYTHING, self._in_parts),
+            ("in_parts", ANYTHING, lambda sender, _, on_answer: on_answer(RpcAnswer())),
             ("part", _NUMBER, self._part),
             (INTRODUCE, INTRODUCTION, self._introduce),
             (IS_NEEDED, Id(DIRECTORY_ID_BYTES), self._is_needed),
@@ -186,10 +181,6 @@ class StoreService:
         self._snapshots.end(client)
         self._large.disconnected(client)
 
-    def _in_parts(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
-        self._large.clients.add(sender.node)
-        on_answer(RpcAnswer())
-
     def _part(self, sender: ReplicaId, number: int, on_answer: OnAnswer) -> None:
         try:
             on_answer(RpcAnswer(self._large.part(sender.node, number)))
@@ -208,7 +199,7 @@ class StoreService:
         if self._refuses(on_answer):
             return
         try:
-            key = self._checked(sender.node, write)
+            key = self._checked(write)
         except Refused as error:
             _refuse(error, on_answer)
             return
@@ -230,7 +221,7 @@ class StoreService:
         number = self._wait(sender.node, lambda: forget(key), on_answer, len(write))
         self._member.writes.submit(key, write, self._contained(sender.node, answered))
 
-    def _checked(self, client: int, write: Any) -> tuple[int, int]:
+    def _checked(self, write: Any) -> tuple[int, int]:
         """Validate a client's write, and return its session and number. Raises Refused."""
         key, operation = checked_write(write)
         if type(operation) is Range:
@@ -244,9 +235,6 @@ class StoreService:
             )
         self._member.check(operation)
         self._member.check_ranges(operation)
-        keys, most = self._member.machine.keys, ANSWER_BYTES_MAX
-        if client not in self._large.clients and read_bytes(keys, operation, most) > most:
-            raise TooLarge(f"the response has more than {most} bytes: upgrade this client", most)
         return key
 
     def _skip(self, sender: ReplicaId, revision: int, on_answer: OnAnswer) -> None:
@@ -316,9 +304,7 @@ class StoreService:
     def _answer_read(self, sender: ReplicaId, wanted: Range, on_answer: OnAnswer) -> None:
         client = sender.node
         keys = self._member.machine.keys
-        revision, in_parts = keys.revision, client in self._large.clients
-        if not in_parts:
-            wanted = wanted._replace(limit=min(wanted.limit or ROWS_MAX, ROWS_MAX))
+        revision = keys.revision
         try:
             if self._auth.enabled:
                 self._permissions.check_read(self._users.of(sender.node), wanted.key, wanted.end)
@@ -330,12 +316,7 @@ class StoreService:
 
         def answer(result: list[Any]) -> None:
             rows, more, count = result
-            if not in_parts:
-                fitting = _fitting(rows)
-                result = [fitting, more or len(fitting) < len(rows), count]
-            elif (
-                type(rows) is RangeRows and rows.size(WHOLE_BYTES_MAX, ROW_BYTES) <= WHOLE_BYTES_MAX
-            ):
+            if type(rows) is RangeRows and rows.size(WHOLE_BYTES_MAX, ROW_BYTES) <= WHOLE_BYTES_MAX:
                 result = [list(rows), more, count]
             on_answer(RpcAnswer([revision, self._large.offer(client, result)]))
 
@@ -588,17 +569,6 @@ def _left(left: Any) -> RpcAnswer:
 
 def _refuse(error: Refused, on_answer: OnAnswer) -> None:
     on_answer(refusal(error))
-
-
-def _fitting(rows: Iterable[Row]) -> list[Row]:
-    """Return as many of the first rows as fit into one answer, and at least one."""
-    fitting, size = list[Row](), 0
-    for row in rows:
-        size += len(row[KEY]) + len(row[VALUE])
-        if size > ANSWER_BYTES_MAX and fitting:
-            break
-        fitting.append(row)
-    return fitting
 
 
 def _parts(found: list[Changes]) -> Iterator[tuple[list[Any], bool]]:

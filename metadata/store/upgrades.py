@@ -5,15 +5,13 @@ lowest of those. A member that is down keeps the level where it is. There are tw
 
     store_level  null   ->  the highest level that the member supports
     store_raise  level  ->  "" if the leader is raising the level, or else why it cannot
-
-Releases of level 1 know neither of them.
 """
 
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from metadata.rpc import TEXT, UNSUPPORTED, OnAnswer, Rpc, RpcAnswer
+from metadata.rpc import TEXT, OnAnswer, Rpc, RpcAnswer
 from metadata.store.state.feature_levels import LEVEL_MAX, LEVEL_MIN
 from metadata.store.state.machine import StoreMachine, encode_entry
 from metadata.store.state.members import ListedMember
@@ -52,11 +50,9 @@ def ask_members(rpc: Rpc, members: Iterable[ListedMember], on_support: OnSupport
     found: list[Support] = []
 
     def answered(member: ListedMember, answer: RpcAnswer) -> None:
-        earlier = f"the member at {member.address} runs an earlier release: upgrade it"
         if answer.error is None:
+            earlier = f"the member at {member.address} runs an earlier release: upgrade it"
             found.append(Support(answer.value, earlier))
-        elif answer.error == UNSUPPORTED:
-            found.append(Support(LEVEL_MIN, earlier))
         else:
             silent = f"the member at {member.address} does not respond: start or remove it"
             found.append(Support(LEVEL_MIN, silent))
@@ -111,17 +107,11 @@ class Upgrades:
         """
 
         def answered(answer: RpcAnswer) -> None:
-            if answer.error == UNSUPPORTED:
-                refuse("its leader runs an earlier release: upgrade it")
-            elif answer.error is None and answer.value:
-                refuse(answer.value)
-            else:
+            if answer.error is not None or not answer.value:
                 again = partial(self.reach, level, on_done, wanted)
                 self._reactor.call_at(self._reactor.now_us() + RETRY_US, again)
-
-        def refuse(why: str) -> None:
-            if wanted():
-                on_done(f"this needs feature level {level} of the store, but {why}")
+            elif wanted():
+                on_done(f"this needs feature level {level} of the store, but {answer.value}")
 
         leader = self._replica.state.leader
         if not wanted():

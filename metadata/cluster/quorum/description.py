@@ -9,9 +9,8 @@ is the index of the replica's last entry. `heard` and `caught up` are the wall-c
 when the leader last heard from the replica, and when the replica last had the whole log. Each of
 these three may be UNKNOWN.
 
-For a voter, `end` is the last entry that it acknowledged in this term, so it is unknown until the
-voter first responds to a new leader. For an observer that fetches the log instead of being a Raft
-learner, `end` comes from its last fetch from this broker.
+`end` is the last entry that the replica acknowledged in this term, so it is unknown until the
+replica first responds to a new leader.
 """
 
 from typing import Any, NamedTuple

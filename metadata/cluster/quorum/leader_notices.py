@@ -11,8 +11,6 @@ connected brokers that follow it in the ring of node ids. It asks the rest to se
 partitions that they lead themselves:
 
     notice "leaders_own": true or false; false on a new connection
-
-Earlier releases ignore that notice, and keep forwarding everything.
 """
 
 from bisect import bisect
@@ -36,11 +34,10 @@ from raftlog.types import ReplicaId
 
 TOPIC = "leaders"
 RESIGNED = "leaders_resigned"
-"""The notice of leaders that have resigned. It is separate from TOPIC, because earlier releases
-would reject a leader id of -1 (NOBODY) as malformed."""
+"""The notice of leaders that have resigned."""
 OUT_OF_SYNC = "out_of_sync"
 """The notice of lagging followers. It is sent before the leaders, so that no new leader appears
-with a full ISR. Earlier releases ignore it."""
+with a full ISR."""
 OWN_ONLY = "leaders_own"
 RELAYS = 4
 BATCH_US = 5_000

@@ -20,7 +20,7 @@ from metadata.cluster.quorum.replica import MetadataReplica
 from metadata.cluster.records import ConfigSet
 from metadata.cluster.settings import retention
 from metadata.cluster.settings.definition import VALUE_CHARACTERS_MAX
-from metadata.rpc import UNSUPPORTED, OnAnswer, Rpc, RpcAnswer
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from raftlog.boundary import PeriodicTask
 from raftlog.cbor_schema import ANYTHING, Items, Text, tuple_of
 from raftlog.seams import Reactor
@@ -90,12 +90,9 @@ class RetentionAgreement:
             self._asking.step(self._decide)
 
     def _decide(self) -> None:
-        """Store the result if every running broker has answered. One of an earlier release cannot,
-        and registers again when it is upgraded."""
+        """Store the result if every running broker has answered."""
         answers, brokers = self._answers, self._proposals.image.brokers
         running = [node for node, broker in brokers.items() if not broker.fenced]
-        if any(each.error == UNSUPPORTED for each in answers.values()):
-            return
         if any(node not in answers or answers[node].error for node in running):
             self._asking.after(TIMEOUT_US)
         elif files := [dict(each.value) for each in answers.values() if each.error is None]:

@@ -138,8 +138,7 @@ class TopicVisibility:
             """Ask the broker again if it does not know the new topics' leaders yet, and time
             remains.
 
-            An error means that the broker is down or runs an earlier release, so it is not waited
-            for.
+            An error means that the broker is down, so it is not waited for.
             """
             again = answer.value is False and self._reactor.now_us() < due_us
             if again and self._hears(replica):

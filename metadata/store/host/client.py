@@ -194,11 +194,10 @@ class RemoteStore(Store):
 
     def _recognize(self, hello: dict[str, Any], address: str) -> None:
         """Raise UnrelatedStore if the member belongs to a different store that was not restored,
-        before any request is sent to it. Members of earlier releases do not report whether their
-        store was restored, and are accepted."""
+        before any request is sent to it."""
         found = hello.get("cluster")
         is_other = found and self.cluster_id and found != self.cluster_id
-        if is_other and hello.get("restored") is False:
+        if is_other and not hello.get("restored"):
             raise errors.UnrelatedStore(
                 f"{address} belongs to the store {found}, and this client was connected to "
                 f"{self.cluster_id}: was that one wiped and created again, or is an address wrong?"
@@ -329,7 +328,7 @@ class RemoteStore(Store):
 
     def _connected(self, number: int) -> None:
         self.connection = number
-        self.call("in_parts", None, lambda answer: None)  # members of earlier releases refuse it
+        self.call("in_parts", None, lambda answer: None)  # Members of 0.13.0 need this.
         if self._stall.since_s is not None:
             self._stall.probe(0)  # The stall ends if this member serves.
         waiting, self._waiting = self._waiting, []
@@ -527,8 +526,7 @@ class _Watch:
         self._connection, self._asked = connection, None
 
     def request_progress(self) -> None:
-        """Ask the member to answer the pending poll now. Members of earlier releases refuse this,
-        and answer when the poll times out."""
+        """Ask the member to answer the pending poll now."""
         self._store.call("progress", self.number, lambda answer: None)
 
     async def fetch(self) -> tuple[int, list[Changes]]:

@@ -82,7 +82,7 @@ async def refuse_clients(address: tuple[str, int], protection: Protection, reaso
     connections.rpc = Rpc(reactor, ReplicaId(0, b""), connections.send)
     guests = StoreGuests(
         connections,
-        cluster_id="",  # With this, clients of earlier releases also try another member.
+        cluster_id="",
         ended=lambda number: None,
         complaints=Complaints(reactor),
         begun=lambda number, guest: connections.close(number),

@@ -58,8 +58,8 @@ class Protection:
         """The contexts that `follow_files` renews together."""
         self.required = True
         self.has_derived_certificate = False
-        """Whether the certificate is derived from the secret. Clients and earlier releases have
-        none, and may still dial without TLS. Members never do, so nobody can make them."""
+        """Whether the certificate is derived from the secret. Clients have none, and may still
+        dial without TLS. Members never do, so nobody can make them."""
         self.tls: Tls | None = None
         """The options that a member was opened with."""
         self._names_users = False
@@ -201,8 +201,7 @@ class Protection:
             await _after_handshake(secured)
         except PeerFault as error:
             if self.has_derived_certificate:
-                problem = "it has a different password or none, or runs 0.12.0 or earlier"
-                raise PeerFault(problem) from error
+                raise PeerFault("it has a different password or none") from error
             raise
         try:
             if self.is_member:

@@ -3,7 +3,7 @@
     clock  []  ->  milliseconds since 1970
 
 A leader judges timestamps, retention and delays by its own clock. The controller asks all brokers
-for theirs. Earlier releases do not know the call, and are left out.
+for theirs.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping

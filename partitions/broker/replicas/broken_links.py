@@ -4,7 +4,6 @@
 
 Each broker answers with the peers that it hears, and with why it could not connect to the others.
 If the call names brokers, only those count as heard, and only once a large ping has reached them.
-Earlier releases do not know the call, so a link between two of them counts as working.
 """
 
 import textwrap

@@ -15,7 +15,7 @@ from raftlog.engine import Engine, Group
 from raftlog.types import ReplicaId
 
 TOPIC: Final = "coordinator_pause"
-"""The notice of a pause, with the time that is left of it. Earlier releases ignore it."""
+"""The notice of a pause, with the time that is left of it."""
 REPEAT_US: Final = 1_000_000
 """The notice is repeated at this interval, for brokers that have connected since."""
 VALID_US: Final = 3 * REPEAT_US

@@ -69,8 +69,7 @@ class KnownTimelines:
         run = TimelineRun(max(0, engine.reactor.wall_ms()), incarnation, recovery, first, first)
         self.all[self._me] = timelines.continued(self.all.get(self._me, ()), run)
         self._peers: dict[int, tuple[ReplicaId, int]] = {}
-        """Each peer's replica id and incarnation, by node id. Peers whose release does not know the
-        TIMELINES frame are left out."""
+        """Each peer's replica id and incarnation, by node id."""
         self._unsent: dict[ReplicaId, Timeline] = {}
         self._has_event = False
         """True if the peers have not been told yet that some process has started or cast its first
@@ -126,19 +125,16 @@ class KnownTimelines:
                 size += timelines.encoded_bytes(latest)
         return chosen
 
-    def accepted(self, replica: ReplicaId, incarnation: int, timeline: Timeline | None) -> None:
+    def accepted(self, replica: ReplicaId, incarnation: int, timeline: Timeline) -> None:
         """Record the `timeline` of a peer that has just connected (the processes that have run on
         its data directory), and send the peer all timelines that this node knows.
 
-        `timeline` is empty while the peer keeps none, and None if its release does not know the
-        frame TIMELINES.
+        `timeline` is empty while the peer keeps none.
         """
-        self._peers.pop(replica.node, None)
-        if timeline is not None:
-            self._peers[replica.node] = replica, incarnation
-            self._learn(replica, timeline, is_connecting=True)
-            self.send()
-            self._send_all(replica.node)
+        self._peers[replica.node] = replica, incarnation
+        self._learn(replica, timeline, is_connecting=True)
+        self.send()
+        self._send_all(replica.node)
 
     def await_frame(self, node: int) -> None:
         """Treat the handshake of `node` as provisional until a frame follows. Call this first.

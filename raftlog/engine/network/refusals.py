@@ -30,7 +30,6 @@ def is_stale(hello: Hello, known: PeerProcess | None) -> bool:
     directory id, had made durable."""
     return (
         known is not None
-        and hello.first_round is not None
         and known.directory == hello.replica.directory
         and known.incarnation != hello.incarnation
         and known.round > hello.first_round
@@ -80,8 +79,8 @@ def is_duplicate(hello: Hello, known: PeerProcess | None) -> bool:
 def views(hello: Hello, other: Hello) -> tuple[Timeline, Timeline]:
     """Return two lists of the processes that have run on the data directory of the sender of
     `hello`: the one that it reports itself, and the one that the sender of `other` reports."""
-    own = (hello.timelines or {}).get(hello.replica, ())
-    return own, (other.timelines or {}).get(hello.replica, ()) if own else ()
+    own = hello.timelines.get(hello.replica, ())
+    return own, other.timelines.get(hello.replica, ()) if own else ()
 
 
 def is_first(hello: Hello, other: Hello) -> bool:

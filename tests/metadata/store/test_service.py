@@ -4,10 +4,11 @@ from typing import Any
 
 from metadata.rpc import Rpc, RpcAnswer
 from metadata.store.auth.guests import UNAVAILABLE, Guest
-from metadata.store.errors import InvalidRequest, TooLarge
+from metadata.store.errors import InvalidRequest
+from metadata.store.large_answers import PART_ROWS
 from metadata.store.operations import NESTED_MAX, Delete, OpenSession, Operation, Put, Range, Txn
 from metadata.store.pending import WAITING_BYTES_MAX
-from metadata.store.service import ROWS_MAX, StoreService
+from metadata.store.service import StoreService
 from metadata.store.state.machine import encode_write
 from metadata.store.state.rows import KEY
 from raftlog.types import Buffer, ReplicaId
@@ -56,7 +57,7 @@ def test_who_got_no_answer_in_time_begins_the_same_watch_again() -> None:
 def test_a_revision_that_is_too_large_for_one_answer_comes_in_parts() -> None:
     store = VirtualStore(2)
     client = Client(store)
-    names = [b"key-%05d" % number for number in range(ROWS_MAX + 1)]
+    names = [b"key-%05d" % number for number in range(10 * PART_ROWS + 1)]
     for first in range(0, len(names), 100):
         store.do(1, Txn((), tuple([Put(name, b"") for name in names[first : first + 100]]), ()))
     revision = store.do(1, Delete(b"key-", b"key."))[0]
@@ -78,22 +79,16 @@ def write(number: int, operation: Operation) -> bytes:
     return encode_write(1, number, 1, operation)
 
 
-def test_what_could_not_be_answered_is_refused_before_it_is_written() -> None:
+def test_a_read_is_no_write() -> None:
     store = VirtualStore(3)
-    client = Client(store)
-    for name in (b"a", b"b", b"c", b"d", b"e"):
-        store.do(1, Put(name, bytes(1_000_000)))
-    revision = store.members[1].machine.keys.revision
-    everything = Range(b"a", b"z")
-    for operation in (
-        Txn((), (Put(b"x", b""), everything), ()),
-        Txn((), (), (Txn((), (Put(b"x", b""), everything), ()),)),
-        Delete(b"a", b"z", previous=True),
-    ):
-        assert client.ask("write", write(1, operation))[0].value[0] == TooLarge.__name__
-    assert client.ask("write", write(1, everything))[0].value[0] == InvalidRequest.__name__
-    assert store.members[1].machine.keys.revision == revision
-    assert store.do(1, Txn((), (Range(b"a", b"z", limit=2**63 - 1),), ()))[1][0]
+    everything = Range(b"a", b"z", limit=2**63 - 1)
+    (answer,) = Client(store).ask("write", write(1, everything))
+    assert answer.value[0] == InvalidRequest.__name__
+    assert store.do(1, Txn((), (everything,), ()))[1][0]
+
+
+def test_the_first_request_of_a_client_of_0_13_0_is_served() -> None:
+    assert Client(VirtualStore(3)).ask("in_parts", None) == [RpcAnswer()]
 
 
 def test_writes_that_wait_for_a_majority_take_so_much_memory_at_most() -> None:

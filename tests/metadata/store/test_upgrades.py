@@ -2,12 +2,14 @@
 
 import pytest
 
+from metadata.rpc import RpcAnswer
 from metadata.store.errors import InvalidRequest
 from metadata.store.operations import Delete, Put
 from metadata.store.state import machine
 from metadata.store.state.feature_levels import LEVEL_MAX
 from metadata.store.state.machine import StoreMachine, encode_entry
-from metadata.store.upgrades import RAISE, SUPPORTED
+from metadata.store.upgrades import SUPPORTED
+from raftlog.cbor_schema import ANYTHING
 from raftlog.errors import CorruptLog
 from raftlog.types import LogPosition
 from tests.kits.store.virtual import VirtualStore
@@ -31,8 +33,7 @@ def test_a_new_store_takes_new_operations_at_once() -> None:
 @pytest.mark.parametrize("seed", range(4))
 def test_a_member_of_an_earlier_release_keeps_the_level_until_it_is_upgraded(seed: int) -> None:
     store = VirtualStore(seed)
-    for operation in (SUPPORTED, RAISE):
-        del store.members[3].rpc._handlers[operation]
+    store.members[3].rpc.serve(SUPPORTED, ANYTHING, lambda sender, _, tell: tell(RpcAnswer(1)))
     store.do(1, Put(b"key", b""))
     with pytest.raises(InvalidRequest, match=r"needs feature level 2 .* an earlier release"):
         store.do(1, Delete(b"key"))

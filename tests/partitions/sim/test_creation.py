@@ -6,8 +6,7 @@ from typing import Any
 import pytest
 
 from metadata.cluster.quorum.leader_notices import TOPIC as LEADERS
-from metadata.cluster.quorum.visibility import LATE_US, LEADERS_KNOWN, ROUND_US
-from metadata.rpc import UNSUPPORTED, RpcAnswer
+from metadata.cluster.quorum.visibility import LATE_US, ROUND_US
 from partitions.broker.replicas.creation import CREATIONS_PER_TURN, Creation
 from partitions.clients.kafka import TopicPartition, topics
 from partitions.protocol import wire
@@ -116,23 +115,6 @@ def test_a_broker_that_is_gone_is_not_waited_for(how: str) -> None:
             await cluster.sleep(5 * SECOND_US)
         began = cluster.reactor.now_us()
         await create(cluster, "much-later")
-        assert cluster.reactor.now_us() - began < SECOND_US
-
-    cluster.run(story())
-
-
-def test_a_broker_of_a_former_release_is_not_waited_for() -> None:
-    cluster = SimCluster(1)
-    cluster.start()
-
-    async def story() -> None:
-        await cluster.all_alive()
-        unknown = RpcAnswer(error=UNSUPPORTED)
-        cluster.brokers[3].broker.rpc.serve(
-            LEADERS_KNOWN, ANYTHING, lambda who, what, tell: tell(unknown)
-        )
-        began = cluster.reactor.now_us()
-        await create(cluster, "new")
         assert cluster.reactor.now_us() - began < SECOND_US
 
     cluster.run(story())

@@ -11,7 +11,7 @@ In place of the requested name, the response lists the Raft groups that were fou
 
 A topic that the user may not describe is called `(hidden)`.
 
-Apache Kafka and earlier releases answer both names with UNKNOWN_TOPIC_OR_PARTITION.
+Apache Kafka answers both names with UNKNOWN_TOPIC_OR_PARTITION.
 """
 
 from collections.abc import Iterable

@@ -11,8 +11,7 @@ FIRST_EPOCH: Final = 1
 EMPTY_EPOCH_MAX: Final = 2**23
 """An empty group starts again above this epoch, because librdkafka breaks at 2**24."""
 EPOCH_MAX: Final = 2**31 - 2**20
-"""Above this epoch, a group with members starts again too. The epochs that remain are for a
-coordinator of an earlier release."""
+"""Above this epoch, a group with members starts again too."""
 
 
 def must_restart(epoch: int, *, is_empty: bool) -> bool:

@@ -5,7 +5,7 @@ lack the replica. So while a follower stands still, the leader pings it on the b
 A peer answers these whatever its disk does, and a narrow link delivers them between its appends.
 Where a single append takes too long for that, the shrinking send queue shows that it advances.
 
-    ping  padding  ->  null        (earlier releases answer with an error, which does as well)
+    ping  padding  ->  null
 
 A small ping proves nothing unless appends are ahead of it. Otherwise a large one is sent. On a bad
 link that blocks the connection, so a broker that goes on leading tries only once a minute.

@@ -3,7 +3,7 @@
 A transfer would wait for ever for its target to catch up. So the leader steps down, and tells the
 successor to campaign at once. A free election would favour the longest logs, which are on this
 side of the bad links. The successor has to show first that its own large packets reach enough
-replicas; an earlier release only says whom it hears.
+replicas.
 """
 
 from collections.abc import Collection, Mapping

@@ -111,7 +111,9 @@ class CompactionFilter:
     def placeholder(self, header: BatchHeader, batch: Buffer) -> Buffer:
         """Return what to write for a removed batch whose last offset must stay in the log."""
         if header.control and self._drops_markers_at_once:
-            return batch  # Coordinators before 0.9.0 cannot load an empty control batch.
+            # A cluster may be rolled back to a release before 0.9.0, which cannot load an empty
+            # control batch.
+            return batch
         return without_records(header)
 
     def _marker(self, header: BatchHeader, batch: Buffer) -> Buffer | None:

@@ -6,7 +6,7 @@ from itertools import combinations
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.leaders import Leader
-from metadata.cluster.quorum.leader_notices import OWN_ONLY, RELAYS, LeaderNotices
+from metadata.cluster.quorum.leader_notices import RELAYS, LeaderNotices
 from metadata.rpc import Rpc
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.types import ReplicaId
@@ -16,7 +16,7 @@ GROUP, TERM = 7, 3
 
 
 class Rig:
-    def __init__(self, earlier_release=()) -> None:
+    def __init__(self) -> None:
         self.reactor = VirtualReactor(1)
         self.process = self.reactor.process("brokers")
         self.ids = {node: ReplicaId(node, bytes([node]) * 16) for node in NODES}
@@ -24,9 +24,6 @@ class Rig:
         for node, me in self.ids.items():
             rpc = self.rpcs[node] = Rpc(self.process, me, partial(self._send, me))
             self.notices[node] = LeaderNotices(self.process, rpc, me, MetadataImage)
-            if node in earlier_release:
-                del rpc._listeners[OWN_ONLY]
-                self.notices[node]._choose_relays = lambda: None
         for one, other in combinations(NODES, 2):
             self.notices[one].connected(other)
             self.notices[other].connected(one)
@@ -90,10 +87,3 @@ def test_a_new_relay_sends_the_rows_that_it_has_held_back() -> None:
     assert rig.uninformed(1) == [5]
     rig.cut(5, lost)
     assert not rig.uninformed(1)
-
-
-def test_brokers_of_an_earlier_release_send_and_get_all_rows() -> None:
-    rig = Rig(earlier_release=NODES[::2])
-    rig.cut(2, set(NODES) - {2, 11})
-    rig.elect(2)
-    assert not rig.uninformed(2)

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from raftlog import __version__
 from raftlog.engine.network.handshake import (
+    COMMIT_NOTICES,
     CONTROL,
     HELLO_BYTES_MAX,
     MAGIC,
@@ -64,25 +65,19 @@ def test_a_proof_is_of_one_secret_one_side_and_these_hellos() -> None:
     assert {len(each) for each in proofs} == {PROOF_BYTES}
 
 
-def test_a_hello_of_a_release_that_does_not_tell_its_voters() -> None:
+def test_a_hello_has_what_0_13_0_demands():
     fields = cbor2.loads(body()[len(MAGIC) :])
-    del fields["voters"]
-    assert decode_hello(MAGIC + cbor2.dumps(fields)) == HELLO
+    assert fields["release"] == __version__
+    assert fields["features"] & COMMIT_NOTICES
 
 
-def test_a_hello_names_its_release_and_one_of_0_12_0_passes_without():
+@pytest.mark.parametrize("lacking", [(), ("voters", "first_round", "timelines")])
+def test_a_release_before_0_13_0_is_refused_with_both_ways_on(lacking):
     fields = cbor2.loads(body()[len(MAGIC) :])
-    assert fields.pop("release") == __version__
-    theirs = decode_hello(MAGIC + cbor2.dumps(fields))
-    assert theirs == HELLO._replace(release="")
-    check_hello(HELLO._replace(replica=ReplicaId(4, b"e" * 16)), theirs, 3)
-
-
-@pytest.mark.parametrize("dialled", [3, None])
-def test_a_release_before_0_10_0_is_refused_with_both_ways_on(dialled):
-    mine = HELLO._replace(replica=ReplicaId(4, b"e" * 16))
-    with pytest.raises(PeerFault, match=r"node 3 runs quorate 0\.9\.0 .* stop all .* 0\.12\.0"):
-        check_hello(mine, decode_hello(body(features=0)), dialled)
+    for name in ("release", *lacking):
+        del fields[name]
+    with pytest.raises(PeerFault, match=r"node 3 runs quorate 0\.12\.0 .* stop all .* 0\.13\.0"):
+        decode_hello(MAGIC + cbor2.dumps(fields))
 
 
 def test_voters_of_two_first_quorums_are_kept_apart() -> None:

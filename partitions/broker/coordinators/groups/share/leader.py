@@ -34,7 +34,6 @@ from partitions.broker.coordinators.groups.share.share_partition import (
 )
 from partitions.broker.coordinators.groups.share.state_coordinators import ShareStates
 from partitions.broker.coordinators.groups.share.state_records import (
-    EPOCH_MAX,
     NO_OFFSET,
     ShareKey,
     ShareSnapshot,
@@ -318,11 +317,6 @@ class LedSharePartition:
 
     def _write(self) -> None:
         if self.closed is not None:
-            return
-        if self._snapshot.snapshot_epoch == EPOCH_MAX:
-            # A coordinator of an earlier release has not restarted the epoch. One of this release
-            # does that when the state is read again.
-            self._leader.drop(self, ErrorCode.NOT_LEADER_OR_FOLLOWER)
             return
         self._sent += self._waiting
         self._waiting.clear()

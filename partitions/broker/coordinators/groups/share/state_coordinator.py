@@ -9,8 +9,7 @@ Three epochs keep a stale write from overwriting a newer state:
     snapshot epoch  anything is written               a write that was delayed on its way
 
 The last two would outgrow their 32 bits. Each restarts at 0 in a full snapshot that raises the
-epoch above it in this table, so writes from before the restart stay fenced, also by a coordinator
-of an earlier release.
+epoch above it in this table, so writes from before the restart stay fenced.
 """
 
 from collections.abc import Callable, Container, Iterator, Sequence

@@ -29,8 +29,8 @@ NO_OFFSET = -1
 EPOCH_MAX = 2**31 - 1
 """The snapshot epoch and the state epoch are stored in 32 bits."""
 EPOCH_RESTART = 2**30
-"""From this value on, a share coordinator restarts either epoch at its first safe opportunity. The
-other half of the range is left to coordinators of earlier releases, which never restart them."""
+"""From this value on, a share coordinator restarts either epoch at its first safe opportunity. A
+stored one may be anywhere in the other half of the range, since earlier releases never did."""
 _SNAPSHOT = bytes(2)
 """In `__share_group_state`, the key of a ShareSnapshot record begins with these bytes, for record
 type 0. Type 1, Kafka's ShareUpdate, is never written by this broker."""
