@@ -14,7 +14,14 @@ import trio.testing
 import trustme
 from structlog.testing import capture_logs
 
-from raftlog.engine.network.handshake import BULK, CONTROL, MAGIC, encode_hello
+from raftlog.engine.network.handshake import (
+    ANYBODY,
+    BULK,
+    CONTROL,
+    MAGIC,
+    PeerProcess,
+    encode_hello,
+)
 from raftlog.host import PeerAddress
 from raftlog.host import mesh as mesh_module
 from raftlog.host.authentication import read_hello_frame
@@ -92,7 +99,7 @@ OTHER_CLUSTER = encode_hello(hello(2, cluster="elsewhere"))
         ),
         pytest.param(framed(MAGIC + b"\xff" * 40), "unreadable hello", id="bad hello"),
         pytest.param(OTHER_CLUSTER, "formatted for another cluster", id="other cluster"),
-        pytest.param(encode_hello(hello(1)), "node.id 1 too", id="same node id"),
+        pytest.param(encode_hello(hello(1, incarnation=2)), "node.id 1 too", id="same node id"),
         pytest.param(OTHER_CLUSTER[:30], "no whole hello within", id="half a hello"),
         pytest.param(b"", "no whole hello within", id="silence"),
     ],
@@ -419,7 +426,6 @@ async def test_a_node_whose_peers_have_all_moved_asks_its_bootstrap_servers(
         former.bind(("127.0.0.1", 0))
         two.mesh.set_peers({1: PeerAddress(*former.getsockname())})
         async with running(one, two):
-            # The next question to the bootstrap server may replace a connection that is just made.
             await until(lambda: (one.mesh.connected(), two.mesh.connected()) == ([2], [1]))
 
 
@@ -452,6 +458,97 @@ async def test_a_second_process_with_the_same_id_is_refused() -> None:
             await until(lambda: second.lines("peer refused"))
         assert "two brokers have the same node.id" in second.lines("peer refused")[0]
         assert one.events.down == []
+
+
+def at(peer: Peer) -> PeerAddress:
+    return PeerAddress("127.0.0.1", peer.port)
+
+
+def count_accepted(peer: Peer, monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """The connections that `peer` has accepted, and is done with. Dialling becomes quick."""
+    monkeypatch.setattr(mesh_module, "DIAL_BACKOFF_MAX_S", 0.01)
+    monkeypatch.setattr(mesh_module, "DIAL_BACKOFF_MIN_S", 0.001)
+    ended, accepted = list[str](), peer.mesh._accepted
+
+    async def counted(sock: socket.socket, address: str) -> None:
+        await accepted(sock, address)
+        ended.append(address)
+
+    monkeypatch.setattr(peer.mesh, "_accepted", counted)
+    return ended
+
+
+@pytest.mark.parametrize("secret", ["", "secret"])
+@pytest.mark.parametrize("names_the_dialled", [True, False], ids=["now", "0.13.0"])
+async def test_dialling_a_dead_node_does_not_disturb_its_successor(
+    secret: str, names_the_dialled: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    one, four = Peer(hello(1, incarnation=11), secret), Peer(hello(4, incarnation=44), secret)
+    if not names_the_dialled:
+        monkeypatch.setattr(
+            mesh_module, "encode_hello", lambda sent: encode_hello(sent._replace(dialled=None))
+        )
+    ended = count_accepted(four, monkeypatch)
+    monkeypatch.setattr(mesh_module, "OTHER_DIALS_WITHIN_S", 0.001)
+    four.mesh.set_peers({1: at(one)})
+    async with running(one, four):
+        await until(lambda: one.events.up and four.events.up)
+        one.mesh.set_peers({3: at(four)})
+        await until(lambda: len(ended) > 6)
+        assert one.events.down == four.events.down == []
+        assert four.mesh.refused == 0
+        error, responds = one.mesh.dial_failure(3)
+        assert not responds, "node 3 would pass for running, and its links for broken"
+        assert ("node 4 responded" in error) == names_the_dialled
+
+
+async def test_an_address_is_not_dialled_while_a_connected_node_has_it(monkeypatch) -> None:
+    """A node of 0.13.0 would take the connection for a new link."""
+    one, four, three = Peer(hello(1)), Peer(hello(4)), Peer(hello(3))
+    ended = count_accepted(four, monkeypatch)
+    four.mesh.set_peers({1: at(one)})
+    async with running(one, four, three):
+        await until(lambda: one.events.up == [4])
+        monkeypatch.setattr(mesh_module, "OTHER_DIALS_WITHIN_S", 0.001)
+        one.mesh.set_peers({3: at(four), 4: at(four)})
+        await until(lambda: one.mesh.dial_failure(3))
+        reason = f"127.0.0.1:{four.port}: node 4 has this address now"
+        assert one.mesh.dial_failure(3) == (reason, False)
+        assert one.mesh.refuses(3) and not ended
+        one.mesh.set_peers({3: at(three)})  # It has only moved.
+        await until(lambda: one.events.up == [4, 3])
+
+
+@pytest.mark.parametrize(
+    ("changes", "replaces"),
+    [
+        ({"dialled": 1}, True),
+        ({"knows": PeerProcess(bytes([1]) * 16, 1, 0, answers=False)}, True),
+        ({"dialled": ANYBODY}, False),
+    ],
+    ids=["for this node", "for this node, from 0.13.0", "a question who is there"],
+)
+async def test_only_a_connection_for_this_node_replaces_a_link(changes, replaces) -> None:
+    one, two = Peer(hello(1)), Peer(hello(2))
+    one.mesh.set_peers({2: at(two)})
+    async with running(one, two):
+        await until(lambda: one.events.up and two.events.up)
+        async with await trio.open_tcp_stream("127.0.0.1", one.port) as stream:
+            await stream.send_all(encode_hello(hello(2)._replace(**changes)))
+            await (until(lambda: one.events.down) if replaces else end_of(stream))
+            assert bool(one.events.down) == replaces
+
+
+async def test_a_node_that_dials_itself_reports_no_second_process(monkeypatch) -> None:
+    """All nodes may have the same list of bootstrap servers."""
+    one = Peer(hello(1))
+    ended = count_accepted(one, monkeypatch)
+    one.mesh.bootstrap = [at(one)]
+    async with running(one):
+        await until(lambda: len(ended) > 3)
+    assert [(line["log_level"], line["reason"]) for line in one.logs] == [
+        ("info", "it is this node's own address")
+    ]
 
 
 async def test_the_last_failure_to_dial_tells_a_rejection_from_a_closed_port() -> None:

@@ -98,6 +98,7 @@ def test_voters_of_two_first_quorums_are_kept_apart() -> None:
         pytest.param(body(incarnation=True), id="boolean for a number"),
         pytest.param(body(node=-1), id="negative node"),
         pytest.param(body(node=2**31), id="node beyond int32"),
+        pytest.param(body(dialled=-2), id="negative dialled node"),
         pytest.param(body(directory=b"short"), id="short directory"),
         pytest.param(body(versions=7), id="versions not a pair"),
         pytest.param(body(versions=[1, 2, 3]), id="three versions"),
@@ -139,7 +140,11 @@ def test_strangers_are_told_apart() -> None:
     for theirs, dialled, text in (
         (HELLO._replace(cluster_id="other"), 3, "formatted for another cluster"),
         (HELLO._replace(replica=ReplicaId(1, b"x" * 16)), None, "uses node.id 1 too"),
+        (mine._replace(incarnation=2, dialled=3), None, "uses node.id 1 too"),
+        (mine._replace(incarnation=2), 3, "uses node.id 1 too"),
+        (mine, 3, "dialled node 3 but node 1 responded"),
         (HELLO, 2, "dialled node 2 but node 3 responded"),
+        (HELLO._replace(dialled=2, nonce=b"n" * 32), None, "dialled node 2, and this is node 1"),
         (HELLO._replace(connection_kind=9), None, "unknown kind of connection"),
         (HELLO._replace(versions=(2, 3)), None, "upgrade one release at a time"),
     ):
