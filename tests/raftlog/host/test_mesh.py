@@ -539,6 +539,16 @@ async def test_only_a_connection_for_this_node_replaces_a_link(changes, replaces
             assert bool(one.events.down) == replaces
 
 
+@pytest.mark.parametrize(("owner", "connects"), [(3, False), (1, True), (None, True)])
+async def test_0_13_0_is_turned_away_before_any_link_if_it_wants_another_node(owner, connects):
+    """Otherwise the directory may be one that this node has had before its disk was replaced."""
+    peer, wanted = Peer(hello(1)), PeerProcess(b"?" * 16, 9, 0, answers=False)
+    voters = () if owner is None else (ReplicaId(owner, wanted.directory),)
+    async with running(peer), await trio.open_tcp_stream("127.0.0.1", peer.port) as stream:
+        await stream.send_all(encode_hello(hello(2)._replace(knows=wanted, voters=voters)))
+        assert bool(await stream.receive_some()) == connects
+
+
 async def test_a_node_that_dials_itself_reports_no_second_process(monkeypatch) -> None:
     """All nodes may have the same list of bootstrap servers."""
     one = Peer(hello(1))
