@@ -26,10 +26,6 @@ NO_CODE = re.compile(
     r"|.*\.(gone|more|small|replicasomething)$"
 )
 """Settings, files and loggers, and what tests make up."""
-ISOLATED_IN_EARLIER_RELEASES = [
-    ("tests/kits/isolation/sitecustomize.py", "cli.input.destination"),
-    ("tests/kits/isolation/sitecustomize.py", "partitions.tools.destination"),
-]
 
 
 @cache
@@ -64,8 +60,7 @@ def matches(pattern: str, files: dict[str, str]) -> Iterator[tuple[str, str]]:
 def test_a_string_that_is_a_dotted_name_names_something() -> None:
     files = python_texts() | texts("pyproject.toml")
     named = matches(rf'"({DOTTED}(?::\w+)?)"', files)
-    gone = [(file, name) for file, name in named if not exists(name)]
-    assert gone == ISOLATED_IN_EARLIER_RELEASES
+    assert [(file, name) for file, name in named if not exists(name)] == []
 
 
 def test_the_import_contracts_name_modules_that_exist() -> None:

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from jepsen.clients.client import Unsuitable
 from jepsen.systems.kafka_jars import CACHE
-from tests.releases import RELEASES, ROOT, check_out, released_code
+from tests.releases import RELEASES, ROOT, check_out, last_release
 
 COMPILED, PLAIN = "compiled", "plain"
 EARLIER = "322b3de"
@@ -54,12 +54,10 @@ def build(name: str, directory: Path) -> Build:
         if not _compile(_COMPILER):
             raise Unsuitable("there is no compiled build: `make compiled` says why")
         return Build({**os.environ, **_ONLY_COMPILED}, (sys.executable, "-c", _RUN_COMPILED))
-    if name == PLAIN_RELEASE:
-        return Build(
-            neutral | _of(released_code(RELEASE, CACHE / "quorate" / RELEASE)) | {VARIABLE: "0"}
-        )
-    if name == RELEASE:
-        code = released_code(RELEASE, CACHE / "quorate" / RELEASE)  # Its build stays there.
+    if name in (RELEASE, PLAIN_RELEASE):
+        code = last_release(CACHE / "quorate" / RELEASE)  # Its build stays there.
+        if name == PLAIN_RELEASE:
+            return Build(neutral | _of(code) | {VARIABLE: "0"})
         if not _compile(code / _COMPILER_PATH):
             raise Unsuitable(f"release {RELEASE} cannot be compiled here")
         return Build(neutral | _of(code) | _ONLY_COMPILED, (sys.executable, "-c", _RUN_COMPILED))

@@ -1,12 +1,8 @@
 """`quorate meta snapshot save --salvage` on directories that release 0.11.0 has damaged."""
 
 import json
-import os
 import shutil
 import socket
-import subprocess
-import sys
-from functools import cache
 from pathlib import Path
 
 import pytest
@@ -21,7 +17,7 @@ from raftlog.errors import CorruptLog
 from raftlog.wal.format import SEGMENT_HEADER_BYTES
 from raftlog.wal.recovery import list_files
 from raftlog.wal.scan import GroupCommit, read_group_commit
-from tests.releases import ROOT, released_code
+from tests.releases import unpack
 
 SAVE = ("meta", "snapshot", "save")
 LARGE = 900_000
@@ -29,32 +25,17 @@ LARGE = 900_000
 
 
 @pytest.fixture(scope="module")
-def damage_once(tmp_path_factory):
-    code = released_code("3227806d", tmp_path_factory.mktemp("released"))
-
-    @cache
-    def damage(ending: str, members: int, puts: int, value_bytes: int) -> Path:
-        folder = tmp_path_factory.mktemp("damaged")
-        program = ROOT / "tests/releases/interrupted_member.py"
-        arguments = map(str, (folder, ending, members, puts, value_bytes))
-        done = subprocess.run(
-            [sys.executable, "-P", program, *arguments],
-            env={**os.environ, "PYTHONPATH": str(code)},
-            capture_output=True,
-            text=True,
-            timeout=120,
-            check=False,
-        )
-        assert len(done.stdout.split()) == puts, done.stderr
-        return folder / "0"
-
-    return damage
+def recorded(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("damaged")
+    unpack("interrupted-writes", folder, "cases")
+    return folder
 
 
 @pytest.fixture
-def damaged(damage_once, tmp_path):
+def damaged(recorded, tmp_path):
     def copy(ending: str, members: int = 1, puts: int = 5, value_bytes: int = 10) -> Path:
-        return shutil.copytree(damage_once(ending, members, puts, value_bytes), tmp_path / "data")
+        name = f"{ending}-{members}-{puts}-{value_bytes}"
+        return shutil.copytree(recorded / name, tmp_path / "data")
 
     return copy
 

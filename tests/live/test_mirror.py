@@ -3,43 +3,34 @@
 import json
 import subprocess
 import sys
+from contextlib import contextmanager
 
 import pytest
 
 from cli.exits import ExitCode
-from tests.kits.live.cluster import ROOT
-from tests.kits.live.command import COMMAND_S, command
+from tests.kits.live.command import COMMAND_S
 from tests.kits.live.waiting import wait_for
-from tests.releases import released_code
+from tests.releases import RELEASES, ROOT, unpack
 from tests.releases.broker import Broker
-from tests.releases.write_directories import format_directory
+from tests.releases.write_copies import LEVEL, formatted, mirror_once
 
 TOPIC = "mirrored"
 REMINDED = "mirrored-later"
-
-
-def ask(broker, line, stdin=b"", code=ExitCode.OK):
-    result = command(str(broker.address), *line.split(), stdin=stdin)
-    assert result.code == code, result
-    return result
-
-
-def mirror_once(old, new, code, log):
-    """Kill the mirror of the packages in `code` after its first round."""
-    run = f"-m cli.main mirror run --from {old.address} -b {new.address}".split()
-    with (
-        log.open("w") as out,
-        subprocess.Popen([sys.executable, *run], cwd=code, stdout=out) as mirror,
-    ):
-        try:
-            wait_for(log.read_text, COMMAND_S, "the first round")
-        finally:
-            mirror.kill()
+RECORDED = ["857b1237", "0a0a19cc", *(each.commit for each in RELEASES if each.level >= 12)]
+"""The releases whose mirrors `tests.releases.write_copies` has recorded."""
+LISTING_ONLY = """
+import os
+os.environ["QUORATE_COMPILED"] = "0"
+from partitions.broker.api import VERSIONS
+from partitions.broker.api.discovery.api_versions import VersionRange
+VERSIONS.__init__([VersionRange(*each) for each in {versions}])
+"""
+"""Makes a broker list the APIs of another release, so that clients use no others."""
 
 
 @pytest.mark.guard
-def test_a_mirror_of_release_0_3_goes_on_and_a_group_continues_after_the_promotion(
-    common_cluster, common_quorate, cluster, quorate, tmp_path
+def test_a_killed_mirror_goes_on_and_a_group_continues_after_the_promotion(
+    common_cluster, common_quorate, cluster, quorate
 ):
     source = "--from", common_cluster.bootstrap
     consume = "consume", TOPIC, "--group", TOPIC, "--until-end"
@@ -58,8 +49,8 @@ def test_a_mirror_of_release_0_3_goes_on_and_a_group_continues_after_the_promoti
     for value, delay in (b"arrived", "1ms"), (b"waits", "12h"):
         common_quorate.succeeds("produce", REMINDED, "--delay", delay, stdin=value)
     assert common_quorate.succeeds("consume", REMINDED, "--max-messages", "1") == "arrived\n"
-    for end, code in (3, released_code("857b1237", tmp_path / "release")), (4, ROOT):
-        with subprocess.Popen(run, cwd=code, stdout=subprocess.DEVNULL) as mirror:
+    for end in (3, 4):
+        with subprocess.Popen(run, cwd=ROOT, stdout=subprocess.DEVNULL) as mirror:
             try:
                 common_quorate.succeeds("produce", TOPIC, stdin=b"%d\n" % end)
                 wait_for(lambda end=end: copied() == [(end, 0)], COMMAND_S, "the copy")
@@ -73,8 +64,7 @@ def test_a_mirror_of_release_0_3_goes_on_and_a_group_continues_after_the_promoti
                 mirror.kill()
     quorate.succeeds("produce", TOPIC, stdin=b"new\n")
     assert quorate.succeeds(*consume) == "3\n4\nnew\n"
-    # The release made an ordinary topic of the delay topic. With a state, --redeliver repeats
-    # nothing.
+    # With a state, --redeliver repeats nothing.
     quorate.succeeds("produce", REMINDED, "--delay", "1ms", stdin=b"new")
     assert quorate.succeeds("consume", REMINDED, "--max-messages", "2") == "arrived\nnew\n"
     assert "waits" in quorate.succeeds("delay", "list", REMINDED)
@@ -82,64 +72,75 @@ def test_a_mirror_of_release_0_3_goes_on_and_a_group_continues_after_the_promoti
 
 @pytest.mark.guard
 def test_a_delay_topic_in_a_source_of_release_0_3_is_redelivered_on_request(tmp_path):
-    old = Broker(tmp_path / "old", 8, released_code("857b1237", tmp_path / "release"))
-    new = Broker(tmp_path / "new", 9)
-    source = f"--from {old.address}"
+    written = unpack("old-source", tmp_path, "cases")
+    old, new = Broker(tmp_path / "source", 8), formatted(tmp_path / "target", ROOT)
+    old.prelude = LISTING_ONLY.format(versions=written["versions"])
+    promote = f"mirror promote --from {old.address}"
 
-    for broker in (old, new):
-        format_directory(broker, broker)
-    with old.running(), new.running():
-        ask(old, "topic create t -p 1")
-        ask(old, "delay create t")
-        ask(old, "produce t --delay 0s", b"arrived")
-        ask(old, "produce t --delay 12h", b"waits")
-        ask(old, "consume t --max-messages 1")
-        mirror_once(old, new, ROOT, tmp_path / "mirror.log")
-        refused = ask(new, f"mirror promote {source} --dry-run", code=ExitCode.FAILED)
-        assert "1 record(s) wait" in refused.err
-        done = ask(new, f"mirror promote {source} --redeliver", code=ExitCode.DIFFERS)
-        assert "twice" in done.err
-        assert ask(new, "consume t --max-messages 2").out == "arrived\narrived\n"
-        assert "waits" in ask(new, "delay list t").out
+    with old.running(written["time"]), new.running(old.now_s()):
+        mirror_once(old, new)
+        assert "1 record(s) wait" in new.run(f"{promote} --dry-run", code=ExitCode.FAILED).stderr
+        assert "twice" in new.run(f"{promote} --redeliver", code=ExitCode.DIFFERS).stderr
+        assert new.run("consume t --max-messages 2").stdout == "arrived\narrived\n"
+        assert "waits" in new.run("delay list t").stdout
+
+
+@contextmanager
+def half_mirrored(commit, directory):
+    """The running source and target, as the mirror of a release has left them."""
+    written = unpack(commit, directory, "mirrors")
+    old, new = (Broker(directory / name, LEVEL) for name in ("source", "target"))
+    with old.running(written["time"]), new.running(old.now_s()):
+        yield old, new
 
 
 @pytest.mark.guard
-@pytest.mark.parametrize("release", ["857b1237", "0a0a19cc"])
-def test_a_half_done_mirror_of_a_release_is_continued_and_spares_what_is_promoted(
-    release, tmp_path
-):
-    old, new = Broker(tmp_path / "old", 9), Broker(tmp_path / "new", 9)
-    promote = f"mirror promote --from {old.address}"
+@pytest.mark.parametrize("commit", [RECORDED[0], RECORDED[-1]])
+def test_a_mirror_of_a_release_goes_on_and_a_group_continues_after_the_promotion(commit, tmp_path):
+    def copied():
+        rows = json.loads(new.run(f"mirror status {source} -o json", code=None).stdout)
+        return [(row["end"], row["lag"]) for row in rows if row["topic"] == "clicks"]
 
+    with half_mirrored(commit, tmp_path) as (old, new):
+        source = f"--from {old.address}"
+        with new.in_background(f"mirror run {source}", tmp_path / "mirror.log") as mirror:
+            old.run("produce clicks", "3")
+            wait_for(lambda: copied() == [(3, 0)], COMMAND_S, "the copy")
+            new.run("produce clicks", "early", code=ExitCode.FAILED)
+            assert "open" in new.run(f"mirror promote --redeliver {source}").stdout
+            assert mirror.wait(COMMAND_S) == ExitCode.OK
+        new.run("produce clicks", "new")
+        assert new.run("consume clicks --group readers --until-end").stdout == "2\n3\nnew\n"
+        # Release 0.3 made an ordinary topic of the delay topic. With a state, --redeliver repeats
+        # nothing.
+        new.run("produce orders --delay 1ms", "new")
+        assert new.run("consume orders --max-messages 2").stdout == "arrived\nnew\n"
+        assert "waits" in new.run("delay list orders").stdout
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize("commit", RECORDED)
+def test_a_half_done_mirror_of_a_release_is_continued_and_spares_what_is_promoted(commit, tmp_path):
     def principals():
-        return {word for word in ("shop", "revoked", "late") if word in ask(new, "acl list").out}
+        listed = new.run("acl list").stdout
+        return {word for word in ("shop", "revoked", "late") if word in listed}
 
-    for broker in (old, new):
-        format_directory(broker, broker)
-    with old.running(), new.running():
-        ask(old, "topic create clicks -p 1")
-        ask(old, "topic create orders -p 1")
-        ask(old, "delay create orders")
-        ask(old, "produce orders --delay 0s", b"arrived")
-        ask(old, "produce orders --delay 12h", b"waits")
-        assert ask(old, "consume orders --group shop --max-messages 1").out == "arrived\n"
-        ask(old, "acl create shop --consume orders --group shop")
-        ask(old, "acl create revoked --produce clicks")
-        mirror_once(old, new, released_code(release, tmp_path / "release"), tmp_path / "first.log")
+    with half_mirrored(commit, tmp_path) as (old, new):
+        promote = f"mirror promote --from {old.address}"
         assert principals() == {"shop", "revoked"}
 
-        ask(old, "produce orders --delay 0s", b"meanwhile")
-        ask(old, "consume orders --max-messages 2")
-        ask(old, "acl create late --produce clicks")
-        ask(new, "topic alter orders --config retention.ms=-1")
-        assert "retention.ms stays -1" in ask(new, f"{promote} --exclude clicks").err
-        ask(new, "produce orders --delay 0s", b"new")
-        assert ask(new, "consume orders --group shop --max-messages 2").out == "meanwhile\nnew\n"
-        assert "waits" in ask(new, "delay list orders").out
+        old.run("produce orders --delay 0s", "meanwhile")
+        old.run("consume orders --max-messages 2")
+        old.run("acl create late --produce clicks")
+        new.run("topic alter orders --config retention.ms=-1")
+        assert "retention.ms stays -1" in new.run(f"{promote} --exclude clicks").stderr
+        new.run("produce orders --delay 0s", "new")
+        assert new.run("consume orders --group shop --max-messages 2").stdout == "meanwhile\nnew\n"
+        assert "waits" in new.run("delay list orders").stdout
 
         for principal in ("shop", "revoked"):
-            ask(old, f"acl delete {principal}")
-        ask(old, "topic alter clicks --config retention.ms=9000000000")
-        assert "topic orders is promoted" in ask(new, promote).err
+            old.run(f"acl delete {principal}")
+        old.run("topic alter clicks --config retention.ms=9000000000")
+        assert "topic orders is promoted" in new.run(promote).stderr
         assert principals() == {"shop", "late"}
-        assert "9000000000" in ask(new, "config describe --topic clicks retention.ms").out
+        assert "9000000000" in new.run("config describe --topic clicks retention.ms").stdout

@@ -46,23 +46,35 @@ def check_out(commit: str, directory: Path, *more: str) -> Path:
 
 
 def last_release(directory: Path) -> Path:
-    return released_code(RELEASES[-1].commit, directory)
-
-
-def released_code(commit: str, directory: Path) -> Path:
-    """Put what an installation of a release needs into `directory`, without git. Its
+    """Put what an installation of the last release needs into `directory`, without git. Its
     dependencies are the same as today's. The archive was made by
 
         git archive --format=tar COMMIT cli jepsen metadata partitions raftlog \\
             packaging docs/examples pyproject.toml README.md Makefile | xz -9e
     """
-    with tarfile.open(ROOT / f"tests/releases/code/{commit}.tar.xz") as archive:
+    with tarfile.open(ROOT / f"tests/releases/code/{RELEASES[-1].commit}.tar.xz") as archive:
         archive.extractall(directory)
     return directory
 
 
-def unpack(commit: str, directory: Path) -> dict[str, Any]:
-    """Unpack the directories of a release; returns what it wrote down about them."""
-    with tarfile.open(ROOT / f"tests/releases/directories/{commit}.tar.xz") as archive:
+def pack(name: str, directory: Path, written: dict[str, Any], folder: str = "directories") -> None:
+    """Make a recording of `directory` without its logs. `written` has what a test needs to go on,
+    and its "time" is the time of all files."""
+
+    def neutral(member: tarfile.TarInfo) -> tarfile.TarInfo:
+        member.mtime = int(written.get("time", 0))
+        member.uid, member.gid, member.uname, member.gname = 0, 0, "", ""
+        return member
+
+    (directory / "written.json").write_text(json.dumps(written, indent=1))
+    with tarfile.open(ROOT / f"tests/releases/{folder}/{name}.tar.xz", "w:xz") as archive:
+        for each in sorted(directory.iterdir()):
+            if each.suffix != ".log":
+                archive.add(each, each.name, filter=neutral)
+
+
+def unpack(name: str, directory: Path, folder: str = "directories") -> dict[str, Any]:
+    """Unpack a recording, which is usually named by its commit. Returns what was written down."""
+    with tarfile.open(ROOT / f"tests/releases/{folder}/{name}.tar.xz") as archive:
         archive.extractall(directory)
     return json.loads((directory / "written.json").read_text())

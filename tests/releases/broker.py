@@ -1,13 +1,14 @@
 """One broker of any release, on free ports, and requests to it."""
 
+import copy
 import os
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 from cli.shared_options import Address
 from cli.supervision import processes
@@ -29,6 +30,7 @@ import time
 real_ns = time.time_ns
 time.time_ns = lambda: real_ns() - int({behind_s} * 1e9)
 time.time = lambda: time.time_ns() / 1e9
+{prelude}
 from cli.main import main
 raise SystemExit(main())
 """
@@ -76,6 +78,8 @@ class Broker:
         """The feature level of the release that first wrote the directory."""
         self.code = code
         self.node = node
+        self.prelude = ""
+        """Python source that the broker's process runs first."""
         self._behind_s = 0.0
         self.log = data.with_suffix(".log")
         kafka, admin, self.sasl, self.peer, self.store = (
@@ -91,36 +95,72 @@ class Broker:
         if level >= 3:
             self.settings["listeners"] += f",SASL_PLAINTEXT://{self.sasl}"
 
+    def using(self, code: Path) -> Self:
+        """The same running broker, whose commands are those of the packages in `code`."""
+        other = copy.copy(self)
+        other.code = code
+        return other
+
+    def now_s(self) -> float:
+        """The time on the clock of broker and commands."""
+        return time.time() - self._behind_s
+
     def python(self, *arguments: Any) -> str:
         """Run Python with the broker's packages; its standard output."""
-        done = subprocess.run(
-            [sys.executable, "-P", *map(str, arguments)],
-            env={
-                **os.environ,
-                "PYTHONPATH": str(self.code),
-                "QUORATE_BOOTSTRAP": str(self.address),
-            },
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            timeout=2 * PATIENCE_S,
-            check=False,
-        )
-        assert done.returncode == 0, (arguments, done.stdout, done.stderr)
-        return done.stdout
+        return self._run(arguments).stdout
 
     def quorate(self, *arguments: Any) -> str:
         """Run a command of the broker's release."""
         return self.python(*self._main(), *arguments)
 
-    def _main(self) -> list[str]:
-        return ["-c", MAIN.format(behind_s=self._behind_s)]
+    def run(
+        self, line: str, stdin: str = "", code: int | None = 0
+    ) -> subprocess.CompletedProcess[str]:
+        """Run a command whose words have no spaces. It must exit with `code`, unless it is None."""
+        return self._run([*self._main(), *line.split()], stdin, code)
+
+    @contextmanager
+    def in_background(self, line: str, log: Path) -> Iterator[subprocess.Popen[bytes]]:
+        """Start a command that prints into `log`, and kill it when the block ends."""
+        command = [sys.executable, "-P", *self._main(), *line.split()]
+        with (
+            log.open("w") as out,
+            subprocess.Popen(command, env=self._environment(), stdout=out) as process,
+        ):
+            try:
+                yield process
+            finally:
+                process.kill()
+
+    def _run(
+        self, arguments: Iterable[Any], stdin: str = "", code: int | None = 0
+    ) -> subprocess.CompletedProcess[str]:
+        done = subprocess.run(
+            [sys.executable, "-P", *map(str, arguments)],
+            env=self._environment(),
+            input=stdin,
+            capture_output=True,
+            text=True,
+            timeout=2 * PATIENCE_S,
+            check=False,
+        )
+        assert code in (None, done.returncode), (arguments, done.stdout, done.stderr)
+        return done
+
+    def _environment(self) -> dict[str, str]:
+        """The inherited PYTHONPATH has the isolation of the tests."""
+        path = os.pathsep.join(filter(None, [str(self.code), os.environ.get("PYTHONPATH")]))
+        return {**os.environ, "PYTHONPATH": path, "QUORATE_BOOTSTRAP": str(self.address)}
+
+    def _main(self, prelude: str = "") -> list[str]:
+        return ["-c", MAIN.format(behind_s=self._behind_s, prelude=prelude)]
 
     @contextmanager
     def running(self, now_s: float | None = None) -> Iterator[subprocess.Popen[bytes]]:
         """`now_s` sets the clock of broker and commands, so that nothing old has expired."""
         self._behind_s = time.time() - now_s if now_s else 0
-        command = [sys.executable, "-P", *self._main(), "broker", "start", "--stop-with-stdin"]
+        command = [sys.executable, "-P", *self._main(self.prelude)]
+        command += ["broker", "start", "--stop-with-stdin"]
         command += [f"--set={name}={value}" for name, value in self.settings.items()]
         with processes.start(self.log, command, {"PYTHONPATH": str(self.code)}) as process:
 

@@ -44,6 +44,13 @@ def produce(broker: Broker, topic: str, batch: Any, partition: int = 0, name: An
     return found["partition_responses"][0]["base_offset"]
 
 
+def send(broker: Broker, topic: str, value: bytes, delay: bytes | None = None) -> None:
+    """Produce a batch of one record, with the time of the broker's clock."""
+    headers = (("deliver-after", delay),) if delay else ()
+    record = Record(timestamp=int(broker.now_s() * 1000), value=value, headers=headers)
+    produce(broker, topic, build_batch([record], base_timestamp=record.timestamp))
+
+
 def find_coordinator(broker: Broker, key: str, kind: int) -> None:
     """Creates the internal topic."""
     broker.ask(

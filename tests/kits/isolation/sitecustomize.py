@@ -152,9 +152,6 @@ def install() -> Rules:
     sys.addaudithook(lambda event, arguments: event in WATCHED and check(event, arguments))
     changes = {
         "partitions.clients.tools.destination": rules.move_defaults,
-        # Its names in earlier releases.
-        "partitions.tools.destination": rules.move_defaults,
-        "cli.input.destination": rules.move_defaults,
         "confluent_kafka.cimpl": rules.watch_librdkafka,
     }
     early = sorted(changes.keys() & sys.modules.keys())

@@ -1,7 +1,5 @@
 """A recovery looks before it changes anything, and takes nothing for lost that is out of reach."""
 
-import subprocess
-import sys
 from contextlib import contextmanager, suppress
 from functools import partial
 from random import Random
@@ -20,7 +18,7 @@ from raftlog.types import HardState
 from raftlog.wal import Wal
 from tests.kits.broker.recovery import WAL_SEGMENT_BYTES, content, force, plan_of, read_from
 from tests.partitions.broker.recover.stopped import COUNT, PATH, served, start, stopped
-from tests.releases import released_code
+from tests.releases import unpack
 
 FIRST, LAST = (f"{PATH}/{base:020d}.log" for base in (0, 5))
 
@@ -146,46 +144,9 @@ def test_a_forced_recovery_that_refuses_has_written_nothing():
         force(disk, plan._replace(copies=stale))
 
 
-REFUSED_START = f"""
-import pathlib, sys
-from partitions.records import Record, build_batch
-from partitions.testing.cluster import SimCluster
-from raftlog.wal import references
-
-assert pathlib.Path.cwd() in pathlib.Path(references.__file__).resolve().parents
-cluster = SimCluster(1, 1, settings={{"wal.reference.min.bytes": "1024"}})
-cluster.start()
-client, broker, disk = cluster.client(), cluster.brokers[1], cluster.brokers[1].disk
-cluster.run(client.create_topic("t", 1, 1))
-for _ in range({COUNT}):
-    batch = build_batch([Record(value=bytes(3000))], base_timestamp=cluster.reactor.wall_ms())
-    cluster.run(client.produce("t", 0, bytes(batch)))
-    cluster.reactor.run_until(cluster.reactor.now_us() + 100_000)
-broker.kill()
-disk.rename("partitions", "away")
-disk.open("partitions", create=True)
-try:
-    broker.start()
-    sys.exit("it has started")
-except OSError:
-    disk.rename("away", "partitions")
-
-def save(at):
-    target = pathlib.Path(sys.argv[1], at)
-    target.mkdir()
-    for name in disk.listdir(at):
-        try:
-            (target / name).write_bytes(disk.open(at + name).pread(1 << 30, 0))
-        except IsADirectoryError:
-            save(at + name + "/")
-
-save("")
-"""
-
-
 def test_what_a_refused_start_of_level_8_has_flagged_as_lost_is_served(tmp_path, monkeypatch):
-    code, left = released_code("857b1237", tmp_path / "code"), tmp_path / "left"
-    subprocess.run([sys.executable, "-c", REFUSED_START, left], cwd=code, check=True, timeout=300)
+    assert unpack("refused-start", tmp_path, "cases") == {"records": COUNT}
+    left = tmp_path / "left"
     require_all(read_from(left))
     MUTANTS["take-unreachable-for-lost"].patch(monkeypatch)
     with pytest.raises(Violation, match=f"0 of {COUNT}"):

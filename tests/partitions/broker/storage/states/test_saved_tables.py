@@ -1,8 +1,6 @@
 """Large tables of producers are saved seldom and in the background, and are still always right."""
 
 import json
-import subprocess
-import sys
 from dataclasses import replace
 from random import Random
 
@@ -10,7 +8,6 @@ import cbor2
 import pytest
 
 from partitions.broker.storage import PartitionLog, decode_manifest, snapshot_manifest
-from partitions.broker.storage.log import segment_producers
 from partitions.broker.storage.log.saved_states import READ_BYTES
 from partitions.broker.storage.log.segment_producers import SegmentProducers
 from partitions.broker.storage.snapshot_manifest import MANIFEST_NAME
@@ -22,29 +19,18 @@ from partitions.protocol.log_config import LogConfig
 from raftlog.errors import CorruptLog
 from raftlog.testing.disk import PowerCut
 from raftlog.types import EntryKind
+from tests.kits.broker.producer_tables import (
+    all_tables_are_large,
+    commit,
+    with_one_table,
+    write,
+)
+from tests.kits.broker.recovery import content, read_from
 from tests.kits.broker.storage import PATH, TINY, random_step, states_of, trim
 from tests.partitions.broker.storage.logs import fresh
-from tests.releases import released_code
+from tests.releases import unpack
 
 PRODUCERS = 1000
-
-
-def all_tables_are_large(patch, batches_per_producer):
-    patch.setattr(segment_producers, "SMALL_TABLE", 0)
-    patch.setattr(segment_producers, "BATCHES_PER_PRODUCER", batches_per_producer)
-
-
-def commit(model):
-    model.committed = model.last.index
-    model.log.committed(model.last.index, model.last.offset)
-
-
-def write(model, producers, *, rolls=False):
-    for producer in producers:
-        sequence = model.sequences[producer] = model.sequences.get(producer, -1) + 1
-        model.append(model.make(producer=(producer, 0, sequence)))
-        if rolls:
-            model.log.roll()
 
 
 def tables(model):
@@ -323,49 +309,19 @@ def test_a_snapshot_with_invalid_producers_replaces_nothing():
     follower.check()
 
 
-RELEASED = """
-import json, os, sys
-import partitions
-from partitions.storage import LogConfig, PartitionLog, decode_manifest
-from raftlog.disk import OsFileSystem
-from raftlog.storage import Checkpoint
-from raftlog.types import LogPosition
-
-assert partitions.__file__.startswith(os.getcwd())
-root, path, position, detail = json.loads(sys.argv[1])
-checkpoint = Checkpoint(LogPosition(*position), bytes.fromhex(detail))
-log = PartitionLog.open(OsFileSystem(root), path, LogConfig(), checkpoint, position[0])
-found = [sorted(log.producers.written().items())]
-log.truncate(position[0] - 1)
-found.append(sorted(log.producers.written().items()))
-log.apply_trim(4, log.last().index)
-log.sync_job()()
-with open(f"{root}/{path}/log.snapshot", "rb") as file:
-    found.append(sorted(decode_manifest(file.read(), "").states.producers.items()))
-print(json.dumps(found))
-"""
-
-
-def test_release_0_5_opens_truncates_and_trims_segments_without_tables(tmp_path, monkeypatch):
-    model = fresh(2, LogConfig())
-    for producer in range(10):
-        all_tables_are_large(monkeypatch, 0 if producer == 5 else 1000)
-        write(model, [producer % 7], rolls=True)
-    commit(model)
-    trim(model, 2)
-    model.save()
+def test_release_0_5_opens_truncates_and_trims_segments_without_tables(tmp_path):
+    """It is the last that trims without a check. Its results hold while we write the same bytes.
+    If those change, `python -m tests.releases.write_cases segments-without-tables` asks it again.
+    """
+    written, model = unpack("segments-without-tables", tmp_path, "cases"), with_one_table()
     assert tables(model) == [f"{6:020}.producers"]
-    (tmp_path / PATH).mkdir(parents=True)
-    for name in model.disk.listdir(PATH):
-        file = model.disk.open(f"{PATH}/{name}")
-        (tmp_path / PATH / name).write_bytes(file.pread(file.size(), 0))
+    assert content(model.disk) == content(read_from(tmp_path / "given"))
     position, detail = model.checkpoint.position, model.checkpoint.detail
-    argument = json.dumps([str(tmp_path), PATH, position, detail.hex()])
-    command = [sys.executable, "-c", RELEASED, argument]
-    code = released_code("b8ee0338", tmp_path / "code")  # the last that trims without a check
-    printed = subprocess.check_output(command, cwd=code, text=True, timeout=300)
+    assert written["checkpoint"] == [list(position), detail.hex()]
     wanted = [states_of(model.entries[:end], model.config)[0].producers for end in (10, 8, 4)]
-    assert printed.strip() == json.dumps([sorted(each.written().items()) for each in wanted])
+    assert json.dumps(written["producers"]) == json.dumps(
+        [sorted(each.written().items()) for each in wanted]
+    )
 
 
 # --- mutants
