@@ -106,8 +106,8 @@ endif
 
 ### Test for longer, with real processes
 
-soak: $(VENV)/.installed-dev        ## the tests that CI has no time for: all of the manual's commands, live clusters under load and faults, more seeds; RESUME=1 runs only what has not passed
-	@$(CHECKS) --level soak
+soak: $(VENV)/.installed-dev        ## the tests that CI has no time for: all of the manual's commands, live clusters under load and faults, more seeds; ONLY=those with this in the name; RESUME=1 runs only what has not passed
+	@$(CHECKS) --level soak $(if $(ONLY),--only="$(ONLY)")
 
 compiled-test: $(VENV)/.installed-dev ## more of the compiled build than `make guards` has time for: the live tests that CI runs as plain Python, and hostile frames
 	@$(CHECKS) --level guards compile traces store garbage

@@ -3,7 +3,7 @@
 Usage: checks.py [--level test|guards|soak] [options] [step ...]; without steps, all of the level.
 A name such as `unit` includes `unit2` and the other processes that share its tests.
 The exit code is 1 when any step failed. A run is called partial when a step was not asked for, or
-when tests were skipped.
+when tests were skipped or left out by `--only`.
 
 The variable CORES overrides the number of cores. DURATIONS is the number of slowest tests that each
 step lists; 0 lists all. Each test's outcome and duration are kept in `build/results`.
@@ -15,10 +15,12 @@ on how soon brokers answer, and wait more: they have stages of their own.
 """
 
 import argparse
+import hashlib
 import json
 import math
 import os
 import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -27,6 +29,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import groupby
 from pathlib import Path
 from queue import SimpleQueue
 from threading import Lock
@@ -144,10 +147,53 @@ def steps_of(level: str) -> Steps:
     return {name: command for stage in LEVELS[level] for name, command in stage.items()}
 
 
-def results_of(level: str, step: str) -> Path:
+def is_pytest(command: list[str]) -> bool:
+    return command[: len(PYTEST)] == PYTEST
+
+
+def modules_with(word: str, command: list[str]) -> list[str]:
+    """The modules in which this call of pytest has tests with `word` in their names."""
+    done = subprocess.run(
+        [*command, f"--only={word}", "--collect-only", "--verbosity=-2"],
+        cwd=ROOT,
+        env=os.environ | {"PYTHONDONTWRITEBYTECODE": ""},
+        stdout=subprocess.PIPE,
+        text=True,
+        check=False,
+    )
+    if done.returncode not in (0, NO_TESTS):
+        sys.exit(f"{done.stdout}the tests could not be listed, so none has run")
+    return re.findall(r"^(\S+\.py): \d+$", done.stdout, re.MULTILINE)
+
+
+def narrowed(steps: Steps, word: str) -> Steps:
+    """The steps that have a test or an installation with `word` in its name, for those alone."""
+    kept: Steps = {}
+    for name, equal in groupby(steps, shared_name):
+        processes = list(equal)
+        command = steps[processes[0]]
+        if is_pytest(command):
+            print(f"looking for {word!r} among the tests of the step {name}", flush=True)
+            modules = modules_with(word, command)
+            command = [*PYTEST, f"--only={word}", *modules, *command[len(PYTEST) :]]
+            kept |= dict.fromkeys(processes[: len(modules)], command)
+        elif name in INSTALLATIONS:
+            if wanted := [each for each in command[len(ENVIRONMENTS) :] if word in each]:
+                kept[name] = [*ENVIRONMENTS, *wanted]
+    return kept
+
+
+def results_folder(only: str) -> Path:
+    """A selection has its own, so that a whole run can still be resumed after it."""
+    return (
+        RESULTS / f"only-{hashlib.sha256(os.fsencode(only)).hexdigest()[:12]}" if only else RESULTS
+    )
+
+
+def results_of(level: str, step: str, only: str) -> Path:
     """The file in which a step records what has passed: see `tests/results.py`."""
     suffix = "passed" if step in INSTALLATIONS else "jsonl"
-    return RESULTS / f"{level}-{shared_name(step)}.{suffix}"
+    return results_folder(only) / f"{level}-{shared_name(step)}.{suffix}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,11 +215,14 @@ class Interrupted(Exception):
 class Run:
     """The steps of one call."""
 
-    def __init__(self, level: str, shared: str, may_be_empty: bool) -> None:
+    def __init__(
+        self, options: argparse.Namespace, commands: Steps, shared: str, may_be_empty: bool
+    ) -> None:
         """`shared` is an empty directory. With `may_be_empty`, a step without tests passes."""
         self._may_be_empty = may_be_empty
-        self._level = level
-        self._commands = steps_of(level)
+        self._level = options.level
+        self._only = options.only
+        self._commands = commands
         self._lock = Lock()
         # Processes that tests start would compile all modules each time.
         self._environment = {
@@ -184,12 +233,12 @@ class Run:
         self._processes: list[subprocess.Popen[str]] = []
         self._stopped = False
 
-    def in_stages(self, names: list[str], *, keeps_going: bool) -> list[Outcome]:
-        """Run these steps. Without `keeps_going`, no stage begins after a failure."""
+    def in_stages(self, *, keeps_going: bool) -> list[Outcome]:
+        """Run the steps. Without `keeps_going`, no stage begins after a failure."""
         outcomes = []
         for stage in LEVELS[self._level]:
             is_live = any(name.endswith("live") for name in stage)
-            asked = [name for name in stage if name in names]
+            asked = [name for name in stage if name in self._commands]
             outcomes += self.steps(asked, LIVE if is_live else AT_ONCE)
             if not keeps_going and not all(outcome.passed for outcome in outcomes):
                 break
@@ -214,13 +263,12 @@ class Run:
         """Run one step; an empty line ends what it printed."""
         command = self._commands[name]
         started = time.monotonic()
-        results = results_of(self._level, name)
-        is_pytest = command[: len(PYTEST)] == PYTEST
+        results = results_of(self._level, name, self._only)
         totals = ""
         try:
             if name in INSTALLATIONS and results.exists():
                 return Outcome(name, True, 0, 0, "passed in an earlier run")
-            with self._start(command, str(results) if is_pytest else "") as process:
+            with self._start(command, str(results) if is_pytest(command) else "") as process:
                 assert process.stdout is not None
                 for line in process.stdout:
                     lines.put(line)
@@ -229,7 +277,7 @@ class Run:
         finally:
             lines.put("")
         seconds = time.monotonic() - started
-        note = totals.strip("= ") if is_pytest else ""
+        note = totals.strip("= ") if is_pytest(command) else ""
         if name in INSTALLATIONS and process.returncode == 0:
             results.touch()
         if self._may_be_empty and process.returncode == NO_TESTS:
@@ -292,6 +340,8 @@ def summarize(
     if options.before_guards and "mypyc" in left_out:
         left_out.remove("mypyc")
         print("mypyc is left to `make guards`, which compiles the same modules")
+    if options.only:
+        print(f"partial: only what has {options.only!r} in its name")
     if options.resume:
         print("partial: tests that had passed in an earlier run were not repeated")
     if left_out:
@@ -299,19 +349,21 @@ def summarize(
     if skipped:
         print(f"partial: tests skipped in: {', '.join(skipped)}")
     if failed and level != "quick":
-        print(f"`make {level} RESUME=1` runs only what has not passed")
+        only = f" ONLY={shlex.quote(options.only)}" if options.only else ""
+        print(f"`make {level}{only} RESUME=1` runs only what has not passed")
     verdict = f"FAILED: {', '.join(failed)}" if failed else "all steps that ran passed"
     processor_s = sum(outcome.processor_s for outcome in outcomes)
     print(f"{verdict}, after {seconds:.0f} s, with {processor_s:.0f} s of processor time")
     return not failed
 
 
-def parse(arguments: list[str]) -> tuple[argparse.Namespace, list[str]]:
+def parse(arguments: list[str]) -> tuple[argparse.Namespace, Steps]:
     """Return the options, and the steps to run."""
     parser = argparse.ArgumentParser()
     parser.add_argument("--level", choices=LEVELS, default="test")
     parser.add_argument("--keep-going", action="store_true", help="also after a failed stage")
     parser.add_argument("--resume", action="store_true", help="repeat no test that has passed")
+    parser.add_argument("--only", default="", help="only tests that have this in their names")
     parser.add_argument("--before-guards", action="store_true", help="leave mypyc to `compile`")
     parser.add_argument("steps", nargs="*")
     options = parser.parse_args(arguments)
@@ -321,20 +373,23 @@ def parse(arguments: list[str]) -> tuple[argparse.Namespace, list[str]]:
     asked = set(options.steps or commands)
     if options.before_guards:
         asked.discard("mypyc")
-    return options, [name for name in commands if asked & {name, shared_name(name)}]
+    steps = {name: each for name, each in commands.items() if asked & {name, shared_name(name)}}
+    if options.only and not (steps := narrowed(steps, options.only)):
+        sys.exit(f"no test of `make {options.level}` has {options.only!r} in its name: check ONLY")
+    return options, steps
 
 
 def main(arguments: list[str], *, may_be_empty: bool = False) -> int:
     """Run the named steps of a level, or all."""
-    options, names = parse(arguments)
-    RESULTS.mkdir(parents=True, exist_ok=True)
+    options, steps = parse(arguments)
+    results_folder(options.only).mkdir(parents=True, exist_ok=True)
     if not options.resume:
         # All at once: a stage that is never reached must not keep the results of an older run.
-        for name in names:
-            results_of(options.level, name).unlink(missing_ok=True)
+        for name in steps:
+            results_of(options.level, name, options.only).unlink(missing_ok=True)
         if options.before_guards:
             for name in steps_of("guards"):
-                results_of("guards", name).unlink(missing_ok=True)
+                results_of("guards", name, options.only).unlink(missing_ok=True)
     for ending in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(ending) is not signal.SIG_IGN:
             signal.signal(ending, signal.default_int_handler)
@@ -344,8 +399,8 @@ def main(arguments: list[str], *, may_be_empty: bool = False) -> int:
     started = time.monotonic()
     with tempfile.TemporaryDirectory() as shared:
         try:
-            run = Run(options.level, shared, may_be_empty)
-            outcomes = run.in_stages(names, keeps_going=options.keep_going)
+            run = Run(options, steps, shared, may_be_empty)
+            outcomes = run.in_stages(keeps_going=options.keep_going)
         except KeyboardInterrupt:
             print("\ninterrupted")
             return 128 + signal.SIGINT

@@ -109,6 +109,10 @@ def pytest_timeout_set_timer(item: pytest.Item, settings: pytest_timeout.Setting
     return True
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--only", default="", help="only tests that have this text in their ids")
+
+
 def pytest_configure(config: pytest.Config) -> None:
     """The default `-m` of pyproject.toml does not hide a test that is asked for by name."""
     config.pluginmanager.register(skips)
@@ -136,6 +140,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         config.stash[levels.COLLECTED] = list(items)
         if SHARED:
             Path(SHARED, "levels.json").write_text(json.dumps(Counter(map(levels.level_of, items))))
+    if word := config.getoption("only"):
+        config.hook.pytest_deselected(items=[each for each in items if word not in each.nodeid])
+        items[:] = [each for each in items if word in each.nodeid]
 
 
 LONG = (

@@ -18,12 +18,14 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 from tests import conftest, results, time_budget
-from tests.kits import strict_metrics
+from tests.kits import isolation, strict_metrics
 from tests.levels import level_of
 
 SCRIPTS = Path(__file__).resolve().parent.parent / ".ci"
 MARKERS = ("sim", "live", "slow", "guard", "soak")
 PYTEST = [sys.executable, "-m", "pytest"]
+ECHO = ["echo", "installs"]
+"""Stands for the program that tries installations."""
 
 MEET = """
 import pathlib, sys, time
@@ -61,11 +63,12 @@ def python(code: str, *arguments: Path | str) -> list[str]:
 def checks(tmp_path):
     """Runs the script on two cores, with the given stages in place of its own."""
 
-    def run(stages, *arguments, start=()):
+    def run(stages, *arguments, start=(), root=SCRIPTS.parent):
         program = (
             f"import sys; sys.path.insert(0, {str(SCRIPTS)!r}); import checks; "
             f"checks.LEVELS['test'] = {stages!r}; checks.AT_ONCE = 2; "
             f"checks.PYTEST = {PYTEST!r}; checks.RESULTS = checks.Path({str(tmp_path)!r}); "
+            f"checks.ENVIRONMENTS = {ECHO!r}; checks.ROOT = checks.Path({str(root)!r}); "
             f"sys.exit(checks.main({list(arguments)!r}))"
         )
         command = [*start, sys.executable, "-B", "-c", program]
@@ -130,6 +133,73 @@ def test_a_fresh_run_of_both_levels_drops_older_results_of_the_guards(checks, tm
     assert older.exists()
     checks(stages, "--before-guards")
     assert not older.exists()
+
+
+SUBJECTS = {
+    "test_apples.py": "def test_ripe(): pass\ndef test_rotten(): assert False",
+    "test_baskets.py": "def test_of_apples(): pass\ndef test_of_pears(): pass",
+    "test_markets.py": "import pytest\n@pytest.mark.live\ndef test_plums(): pass",
+}
+
+
+@pytest.fixture
+def only(checks, tmp_path, monkeypatch):
+    """Runs a level of a small project with `--only`."""
+    for name, text in SUBJECTS.items():
+        (tmp_path / name).write_text(text)
+    (tmp_path / "pytest.ini").write_text("[pytest]\nmarkers =\n live\n slow")
+    monkeypatch.setenv("PYTHONPATH", isolation.python_path(SCRIPTS.parent))
+    plugins = ["--disable-plugin-autoload", "-p", "pytest_timeout", "-p", "tests.conftest"]
+    sim = {name: [*PYTEST, *plugins, "-m", "not live"] for name in ("sim", "sim2", "sim3")}
+    stages = [
+        {"beside": [*ECHO, "figs", "dates"], **sim},
+        {"live": [*PYTEST, *plugins, "-m", "live"]},
+    ]
+    return lambda word: checks(stages, f"--only={word}", root=tmp_path)
+
+
+@pytest.mark.guard
+def test_a_word_selects_tests_by_their_module_or_their_name(only, tmp_path) -> None:
+    whole = tmp_path / "test-sim.jsonl"
+    whole.write_text("of a whole run")
+    done = only("apples")
+    assert done.returncode == 1 and "`make test ONLY=apples RESUME=1`" in done.stdout, done
+    assert "partial: only what has 'apples' in its name" in done.stdout
+    assert "partial: not run: beside, sim3, live" in done.stdout
+    assert sorted(each[:2] for each in results.read(tmp_path.glob("only-*/*.jsonl"))) == [
+        ("test_apples.py::test_ripe", "passed"),
+        ("test_apples.py::test_rotten", "failed"),
+        ("test_baskets.py::test_of_apples", "passed"),
+    ]
+    assert whole.read_text() == "of a whole run"
+
+
+@pytest.mark.guard
+def test_a_word_selects_an_installation(only, tmp_path) -> None:
+    done = only("fig")
+    assert done.returncode == 0 and "\ninstalls figs\n" in done.stdout, done
+    assert "partial: not run: sim, sim2, sim3, live" in done.stdout
+    assert not (tmp_path / "test-beside.passed").exists()
+
+
+@pytest.mark.guard
+def test_a_word_that_selects_nothing_is_an_error(only) -> None:
+    done = only("cherries")
+    assert done.returncode == 1 and "has 'cherries' in its name" in done.stderr, done
+    assert "===" not in done.stdout
+
+
+@pytest.mark.guard
+def test_a_module_that_cannot_be_imported_fails_a_selection(only, tmp_path) -> None:
+    (tmp_path / "test_figs.py").write_text("import no_such_tree")
+    done = only("figs")
+    assert done.returncode == 1 and "no_such_tree" in done.stderr, done
+
+
+def test_make_passes_the_word_on() -> None:
+    command = ["make", "--dry-run", "--old-file=.venv/.installed-dev", "soak", "ONLY=two words"]
+    printed = subprocess.check_output(command, cwd=SCRIPTS.parent, text=True)
+    assert '--level soak --only="two words"' in printed
 
 
 REPAIRED = """
