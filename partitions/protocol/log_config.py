@@ -25,6 +25,8 @@ class LogConfig:
     retention_bytes: int = -1
     by_arrival: bool = False
     """Whether `retention_ms` counts from a batch's arrival if that is later than its timestamp."""
+    timestamp_after_max_ms: int = 2**63 - 1
+    """How far ahead of the leader's clock an accepted batch's timestamp can be."""
     index_interval_bytes: int = 4096
     """The sparse index gets a new entry after about this many bytes of batches."""
     max_message_bytes: int = 1_048_588

@@ -37,12 +37,14 @@ def idle_roll_ms(config: TopicConfig) -> int:
 
 def log_config(config: TopicConfig) -> LogConfig:
     """Return the limits that a topic's settings give its logs."""
+    has_append_time = config.message_timestamp_type == "LogAppendTime"
     return LogConfig(
         segment_bytes=config.segment_bytes,
         segment_ms=segment_ms(config),
         retention_ms=config.retention_ms if config.deletes else -1,
         retention_bytes=config.retention_bytes if config.deletes else -1,
         by_arrival=config.retention_basis == BY_ARRIVAL,
+        timestamp_after_max_ms=0 if has_append_time else config.message_timestamp_after_max_ms,
         index_interval_bytes=max(1, config.index_interval_bytes),
         max_message_bytes=config.max_message_bytes,
     )

@@ -34,8 +34,12 @@ _NAMED: Final = Items(tuple_of(name=Text(249), value=Text(VALUE_CHARACTERS_MAX))
 def store_agreed(image: MetadataImage, files: Sequence[Mapping[str, str]]) -> Decision[None]:
     """Store the retention that follows from the files of all running brokers."""
     present = image.config(BROKER_FILES)
-    changed = sorted(retention.agree(present, files).items() - present.items())
-    return Decision(tuple([ConfigSet(*BROKER_FILES, *each) for each in changed]), None)
+    agreed = retention.agree(present, files, has_all_files=len(files) >= len(image.brokers))
+    changed = [
+        name for name in sorted({*present, *agreed}) if agreed.get(name) != present.get(name)
+    ]
+    records = [ConfigSet(*BROKER_FILES, name, agreed.get(name)) for name in changed]
+    return Decision(tuple(records), None)
 
 
 class RetentionAgreement:

@@ -15,6 +15,11 @@ LIMITS: Final = tuple(
     [TOPIC_CONFIGS[name] for name in ("cleanup.policy", "retention.bytes", "retention.ms")]
 )
 RETENTION_SETTINGS: Final = (*LIMITS, TOPIC_CONFIGS[RETENTION_BASIS])
+_CLEANUP: Final = TOPIC_CONFIGS["cleanup.policy"]
+_POLICY: Final = _CLEANUP.broker_name
+POLICY_BEFORE: Final = "log.cleanup.policy.before"
+"""Among the agreed values, the policy from before the files' disagreement. Releases before 0.14.0
+ignore it."""
 
 
 def safest(setting: ConfigDef, texts: Iterable[str]) -> str:
@@ -42,12 +47,21 @@ def named_in(static: Mapping[str, str]) -> dict[str, str]:
     return {d.broker_name: static[d.broker_name] for d in LIMITS if d.broker_name in static}
 
 
-def agree(agreed: Mapping[str, str], files: Sequence[Mapping[str, str]]) -> dict[str, str]:
+def agree(
+    agreed: Mapping[str, str], files: Sequence[Mapping[str, str]], *, has_all_files: bool = True
+) -> dict[str, str]:
     """Return what follows from the values that were `agreed` so far, and some brokers' `files`.
 
     A file without a setting never asks to delete more than so far. The result lacks the settings
     that no file has ever named.
+
+    An empty policy that no file names only stands for a disagreement. So the policy from before is
+    kept beside it, and applies again to the files without one. That needs `has_all_files`, because
+    a broker that is down may still disagree.
     """
+    before = agreed.get(POLICY_BEFORE)
+    if before is not None and has_all_files and not agreed.get(_POLICY):
+        agreed = {**agreed, _POLICY: before}
     result = {}
     for setting in LIMITS:
         name, default = setting.broker_name, setting.default or ""
@@ -55,7 +69,14 @@ def agree(agreed: Mapping[str, str], files: Sequence[Mapping[str, str]]) -> dict
             present = agreed.get(name, default)
             unnamed = present if deletes_more(setting, default, present) else default
             result[name] = safest(setting, [file.get(name, unnamed) for file in files])
+    if result.get(_POLICY) == "" and not any(_names_no_cleanup(file) for file in files):
+        if before := agreed.get(_POLICY, _CLEANUP.default) or before:
+            result[POLICY_BEFORE] = before
     return result
+
+
+def _names_no_cleanup(file: Mapping[str, str]) -> bool:
+    return _POLICY in file and not safest(_CLEANUP, [file[_POLICY]])
 
 
 def in_force(agreed: Mapping[str, str], static: Mapping[str, str]) -> dict[str, str]:

@@ -377,6 +377,7 @@ class Broker:
             reactor=engine.reactor,
             rpc=rpc,
             brokers=lambda: self._image().brokers if self.control.is_controller() else (),
+            on_cluster_time=self.manager.arrival_clock.tell,
         )
 
     def _set_hooks(self) -> None:

@@ -198,7 +198,10 @@ class DelayPartition:
         old segments, start copying them to the end of the log. `first_kept` is the lowest offset at
         which one is stored."""
         replica = self.replica
-        wanted = replica.log.retention_target(self._reactor.wall_ms(), replica.high_watermark)
+        aged_end = replica.aged_end(replica.log.config.retention_ms)
+        wanted = replica.log.retention_target(
+            self._reactor.wall_ms(), replica.high_watermark, aged_end
+        )
         limit = min(wanted or 0, self._first_waiting)
         if first_kept < limit and state.has_new_formats and not self._is_moving:
             self._is_moving = True

@@ -16,7 +16,7 @@ from metadata.input.text import hint
 from partitions.broker.replicas.manager import ReplicaManager
 from partitions.broker.replicas.offline import offline_if_damaged
 from partitions.broker.replicas.replica import PartitionReplica
-from partitions.broker.storage.compaction import bounds
+from partitions.broker.storage.compaction import bounds, periods
 from partitions.broker.storage.compaction.adoption import Compactable
 from partitions.broker.storage.compaction.job import (
     CompactionFailure,
@@ -317,6 +317,7 @@ class Compactions:
         # On a nearly full disk, compactions may go down to a quarter of the minimum, because they
         # free more than they take (see `full_disk`).
         floor = settings.free_bytes_min // (4 if self._manager.disk.is_tight else 1)
+        files = replica.log.files_between(sources[0].base, sources[-1].end)
         job = CompactionJob(
             directory=replica.log.path,
             sources=sources,
@@ -331,6 +332,7 @@ class Compactions:
             free_bytes_min=floor,
             drops_markers_at_once=replica.topic in INTERNAL_TOPICS,
             reads_markers=reads_markers,
+            boundaries=periods.boundaries(files, replica.log.config),
         )
         self._at_work.add(replica.group)
         self._compactor.start(job, partial(self._done, each, job, self._reactor.now_us()))

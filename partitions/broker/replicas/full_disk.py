@@ -7,6 +7,8 @@ writer stops while its share of a minimum (`log.dirs.free.bytes.min`) is still f
   new replicas.
 - At half of it, followers and the creation of replicas stop. Their Raft groups continue with the
   other replicas.
+- At seven sixteenths, dead letters stop, on leaders and followers. Retention waits for them, so
+  they may be what frees the disk.
 - At three eighths, groups and transactions stop: all writes to internal topics, and transaction
   markers. They also leave what a start needs: one segment of the write-ahead log.
 - At a quarter, work stops that frees more than it takes: compactions, short snapshots, and the
@@ -64,6 +66,7 @@ _NEW_REPLICAS = 2
 _CLIENTS = 1
 _NEW_INTERNAL = 0.625  # the creation of internal topics
 _FOLLOWERS = 0.5
+_DEAD_LETTERS = 0.4375
 _INTERNAL = 0.375  # writes to internal topics
 _UPKEEP = 0.25  # the work that frees space
 
@@ -155,13 +158,31 @@ class DiskGuard:
 
     def take(self, size: int, by_coordinator: bool = False) -> None:
         """Admit a client's or a coordinator's write, or raise KAFKA_STORAGE_ERROR."""
+        self._check_backlog()
+        if not (self._admits_coordinator(size) if by_coordinator else self._admits(size)):
+            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, self._nearly_full())
+
+    def take_dead_letters(self, size: int) -> None:
+        """Admit a share group's batch of dead letters, or raise KAFKA_STORAGE_ERROR."""
+        self._check_backlog()
+        if not self._admits_dead_letters(size):
+            raise KafkaError(
+                ErrorCode.KAFKA_STORAGE_ERROR,
+                f"the disk of {self._directory} is too full even for dead letters, and retention "
+                "waits for them: add space, or free some with `quorate topic trim`",
+            )
+
+    def _check_backlog(self) -> None:
         if self._backlog.is_stuck and self._backlog.is_behind:
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, f"the disk of {self._directory} hangs")
         if self._backlog.is_full:
             text = f"the write-ahead log in {self._directory} has reached wal.max.bytes"
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, text)
-        if not (self._admits_coordinator(size) if by_coordinator else self._admits(size)):
-            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, self._nearly_full())
+
+    def _admits_dead_letters(self, size: int) -> bool:
+        # They leave some space to the coordinator, which has to record that they are written.
+        floor = self._internal_floor() + self._free_bytes_min // 16
+        return self._allows(size, min(floor + size, self._free_bytes_min), _DEAD_LETTERS)
 
     def _admits_coordinator(self, size: int) -> bool:
         if self.takes_internal(size):
@@ -173,8 +194,10 @@ class DiskGuard:
 
     def takes_internal(self, size: int) -> bool:
         """Admit `size` bytes of an internal topic or of transaction markers, if they fit."""
-        floor = max(self._free_bytes_min * 3 // 8, self.start_bytes)
-        return self._allows(size, floor + size, _INTERNAL)
+        return self._allows(size, self._internal_floor() + size, _INTERNAL)
+
+    def _internal_floor(self) -> int:
+        return max(self._free_bytes_min * 3 // 8, self.start_bytes)
 
     @property
     def shortage(self) -> str:
@@ -225,12 +248,18 @@ class DiskGuard:
         return self._free_bytes_min // 4
 
     def takes_message(
-        self, message: Message, size: int, *, is_new: bool, is_internal: bool
+        self,
+        message: Message,
+        size: int,
+        *,
+        is_new: bool,
+        is_internal: bool,
+        has_dead_letters: bool,
     ) -> bool:
         """Admit a leader's append or snapshot chunk if it fits; otherwise it must be dropped.
 
-        `is_new` means that the replica is still being copied to this broker, and `is_internal` that
-        it belongs to a coordinator's topic.
+        `is_new` means that the replica is still being copied to this broker, `is_internal` that
+        it belongs to a coordinator's topic, and `has_dead_letters` to a dead-letter topic.
         """
         half = self._free_bytes_min // 2
         if not (self.low or is_new) and self._allows(size, half + size, _FOLLOWERS):
@@ -247,9 +276,11 @@ class DiskGuard:
             return self._allows(size, half // 2, _UPKEEP)
         if is_internal:
             return self.takes_internal(size)
-        return self.takes_replicated(size) or (
-            _has_only_markers(message) and self.takes_internal(size)
-        )
+        if self.takes_replicated(size):
+            return True
+        if _has_only_markers(message):
+            return self.takes_internal(size)
+        return has_dead_letters and self._admits_dead_letters(size)
 
     def takes_replicated(self, size: int) -> bool:
         """Admit `size` bytes of replicated entries or of a new replica's files, if they fit.

@@ -27,6 +27,7 @@ import structlog
 from metadata.cluster.feature_levels import COMPACTION, LARGE_DATA, LEADER_CLOCK
 from metadata.cluster.image import MetadataImage, Partition
 from metadata.cluster.settings import BrokerLayers, TopicConfig
+from partitions.broker.replicas.arrival_clock import ArrivalClock
 from partitions.broker.replicas.catch_up import CatchUp
 from partitions.broker.replicas.creation import (
     Creation,
@@ -107,6 +108,7 @@ class ReplicaManager:
         self._guard = DiskGuard(
             fs, reactor, settings.directory, settings.free_bytes_min, _log_replication, fail
         )
+        self.arrival_clock = ArrivalClock(reactor)
         self._guard.attach(engine)
         self._guard.start_bytes = engine.wal.segment_bytes
         self.preferred = PreferredLeaders(
@@ -293,7 +295,12 @@ class ReplicaManager:
         has_joined = replica is not None and replica.creation.joined_after is not None
         is_new = has_joined and group.node.is_learner
         is_internal = replica is not None and replica.topic in INTERNAL_TOPICS
-        return self._guard.takes_message(message, size, is_new=is_new, is_internal=is_internal)
+        has_dead_letters = (
+            replica is not None and replica.config.errors_deadletterqueue_group_enable
+        )
+        return self._guard.takes_message(
+            message, size, is_new=is_new, is_internal=is_internal, has_dead_letters=has_dead_letters
+        )
 
     def checkpoint(self, replica: PartitionReplica) -> None:
         """Sync a replica's files soon."""
@@ -339,6 +346,7 @@ class ReplicaManager:
             self._reactor,
             self._insync,
             self._guard,
+            self.arrival_clock,
             self._leadership,
             self._went_offline,
             acknowledges_early=self.configs.settings.acknowledges_early,

@@ -22,6 +22,7 @@ from metadata.cluster.settings.kinds import (
     TopicState,
 )
 from partitions.broker.replicas.admission import check_writer
+from partitions.broker.replicas.arrival_clock import ArrivalClock
 from partitions.broker.replicas.creation import Creation
 from partitions.broker.replicas.full_disk import DiskGuard
 from partitions.broker.replicas.gaps import GapReader
@@ -42,13 +43,14 @@ from partitions.broker.replicas.offline import offline_if_damaged, report_kept, 
 from partitions.broker.replicas.traffic import ReplicaTraffic
 from partitions.broker.replicas.watchers import ReplicaWatchers
 from partitions.broker.storage import AbortedTransaction, Duplicate, PartitionLog, TransactionEnd
-from partitions.broker.storage.arrivals import ahead_ms, is_late
+from partitions.broker.storage.arrivals import ahead_ms, is_ahead, is_late
 from partitions.broker.storage.compaction.adoption import Compactable
 from partitions.broker.storage.compaction.job import CompactedSegment, CompactionJob
 from partitions.broker.storage.empty_batches import is_one_empty_batch
 from partitions.broker.storage.histories import LogHistory, histories_of, last_rewind
 from partitions.broker.storage.log.saved_states import StatesScan
 from partitions.broker.storage.log.uploads import UploadPlanner
+from partitions.broker.storage.offset_ages import OffsetAges
 from partitions.broker.storage.reading import TimeSearch
 from partitions.broker.storage.remote.objects import SegmentUpload
 from partitions.broker.storage.remote.segments import RemoteSegment
@@ -95,6 +97,8 @@ class PartitionReplica:
     __slots__ = (
         "_acknowledges_early",
         "_admitted",
+        "_ages",
+        "_arrival_clock",
         "_arrival_ms",
         "_closed_until_us",
         "_failed",
@@ -128,6 +132,7 @@ class PartitionReplica:
         reactor: Reactor,
         insync: InsyncGate,
         guard: DiskGuard,
+        arrival_clock: ArrivalClock,
         led: Callable[[PartitionReplica], None],
         failed: Callable[[PartitionReplica, str], None],
         *,
@@ -150,8 +155,10 @@ class PartitionReplica:
         self._admitted: tuple[PartitionWriter, ...] = ()
         """The writers already found to be allowed; cleared when the topic's kind or state may have
         changed."""
+        self._ages = OffsetAges()
+        self._arrival_clock = arrival_clock
         self._arrival_ms = -1
-        """The time of the last `Arrival` entry that this replica has proposed in its term."""
+        """While this replica leads, the time of the log's last `Arrival` entry."""
         self._closed_until_us = 0
         self._reactor = reactor
         self._trim_check: StatesScan | None = None
@@ -257,6 +264,15 @@ class PartitionReplica:
             return self.delay_partition.kept_from()
         return self.end_offset
 
+    def note_ages(self) -> None:
+        """Note which records this replica has by now, for `aged_end`. Call this periodically."""
+        if not self.log.is_restoring:
+            self._ages.note(self.high_watermark, self._reactor.now_us() // 1000)
+
+    def aged_end(self, age_ms: int) -> int:
+        """Return an offset below which this process has had all records for more than `age_ms`."""
+        return self._ages.end_at(self._reactor.now_us() // 1000 - age_ms - 1)
+
     def _admit(self, writer: PartitionWriter, acks: int = -1) -> int:
         """Check that `writer` may append now; return how many replicas an acknowledgement needs.
 
@@ -295,7 +311,10 @@ class PartitionReplica:
             duplicate = self._check_sequence(header)
             if duplicate is not None:
                 return self._answer_duplicate(duplicate, wanted, on_done if waits else None)
-        self._guard.take(len(batch), writer is PartitionWriter.COORDINATOR)
+        if writer is PartitionWriter.DELIVERY:  # Delay topics use `append_delivered`.
+            self._guard.take_dead_letters(len(batch))
+        else:
+            self._guard.take(len(batch), writer is PartitionWriter.COORDINATOR)
         append_time = NO_TIMESTAMP
         if (
             self.delay_partition is not None
@@ -398,9 +417,13 @@ class PartitionReplica:
         """Propose an `Arrival` entry if the next batch needs one. Raises KafkaError."""
         config = self.log.config
         # After a change to timestamps, files without any would still age from the last entry.
-        if config.by_arrival or (timestamp_ms < 0 <= self.log.segments[-1].arrived_ms):
-            now_ms = self._reactor.wall_ms()
-            if now_ms > self._arrival_ms and is_late(timestamp_ms, now_ms, config.retention_ms):
+        if config.by_arrival or (timestamp_ms < 0 <= self._arrival_ms):
+            now_ms = self._arrival_clock.now_ms()
+            if now_ms > self._arrival_ms:
+                needs_entry = is_late(timestamp_ms, now_ms, config.retention_ms)
+            else:
+                needs_entry = is_ahead(self._arrival_ms, now_ms)
+            if needs_entry:
                 arrived_ms = now_ms + ahead_ms(config.retention_ms)
                 self._propose(EntryKind.CONTROL, 0, encode_arrival(arrived_ms), None)
                 self._arrival_ms = arrived_ms
@@ -616,14 +639,14 @@ class PartitionReplica:
     def next_upload(self) -> SegmentUpload | None:
         """Return the next segment to upload, if one is ready. May raise WouldBlock in `nowait`."""
         try:
-            return self.uploads.next_upload(self.last_stable_offset, self._reactor.wall_ms())
+            return self.uploads.next_upload(self.last_stable_offset)
         except CorruptLog as error:
             raise self._distrusted(error) from error
 
     def upload_again(self, segment: RemoteSegment) -> SegmentUpload | None:
         """Plan to upload a segment again; None unless all its records are still on this disk."""
         try:
-            return self.uploads.upload_again(segment, self._reactor.wall_ms())
+            return self.uploads.upload_again(segment)
         except CorruptLog as error:
             raise self._distrusted(error) from error
 
@@ -871,7 +894,8 @@ class PartitionReplica:
         """Start serving when the leadership is confirmed, stop when it ends."""
         leads = state.role is Role.LEADER and state.confirmed
         if leads and not (self.is_leader and self.leader_epoch == state.term):
-            self.is_leader, self.leader_epoch, self._arrival_ms = True, state.term, -1
+            self.is_leader, self.leader_epoch = True, state.term
+            self._arrival_ms = self.log.segments[-1].arrival_before(self.log.end + 1)
             self._abort_rewound_transactions()
             self._led(self)
         elif not leads:

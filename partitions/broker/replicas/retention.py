@@ -59,7 +59,8 @@ class RetentionSweep:
         """Return the new log start that this broker is to apply, if any."""
         if not (replica.is_leader or self._manager.disk.full):
             return None
-        target = replica.log.retention_target(now_ms, replica.high_watermark)
+        aged_end = 0 if now_ms == _NO_AGE_MS else replica.aged_end(replica.log.config.retention_ms)
+        target = replica.log.retention_target(now_ms, replica.high_watermark, aged_end)
         if target is not None:
             target = min(target, replica.kept_from())
         return target if target is not None and target > replica.log_start_offset else None

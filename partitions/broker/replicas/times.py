@@ -1,9 +1,10 @@
 """Does the periodic work on this broker's partitions that cannot rely on clients' timestamps.
 
 Leaders put their clock into the log, by which producers expire. A segment that begins without a
-timestamp is rolled by this broker's clock. Files whose batch headers may misstate their records'
-timestamps are checked (`partitions.broker.storage.time_check`). That happens in the background, one
-file at a time, and each partition's oldest first, because retention waits for the result.
+timestamp, or with one in the future, is rolled by this broker's clock. Files whose batch headers
+may misstate their records' timestamps are checked (`partitions.broker.storage.time_check`). That
+happens in the background, one file at a time, and each partition's oldest first, because retention
+waits for the result.
 """
 
 from collections import deque
@@ -50,6 +51,7 @@ class TimeKeeper:
         """Start a scan of all running replicas, which expires idle producers, rolls segments
         without timestamps, and finds files whose timestamps have to be verified. The broker calls
         this periodically."""
+        self._manager.arrival_clock.now_ms()
         self._sweep.begin(self._manager.running())
 
     def _visit(self, replica: PartitionReplica) -> None:
@@ -61,9 +63,17 @@ class TimeKeeper:
     def _age(self, replica: PartitionReplica, now_ms: int) -> None:
         if self._manager.has_leader_clock and replica.is_leader:
             replica.expire_producers(now_ms)
-        if replica.log.begins_without_time and replica.group_handle.pause.is_running:
-            if self._manager.disk.has_space_to_roll():
-                replica.log.roll_after(replica.log.config.segment_ms, now_ms)
+        replica.note_ages()
+        active, segment_ms = replica.log.segments[-1], replica.log.config.segment_ms
+        if replica.log.begins_without_time:
+            if self._may_roll(replica):
+                replica.log.roll_after(segment_ms, now_ms)
+        elif active.first_timestamp > now_ms and replica.aged_end(segment_ms) > active.base:
+            if self._may_roll(replica):
+                replica.log.roll()
+
+    def _may_roll(self, replica: PartitionReplica) -> bool:
+        return replica.group_handle.pause.is_running and self._manager.disk.has_space_to_roll()
 
     def _begin(self) -> None:
         found, self._found = self._found, []

@@ -8,11 +8,15 @@ which therefore expire by their timestamps.
 
 A segment has the time of the last entry before its end. `log.snapshot` has the times of the
 compacted files, and the one with which the first segment begins.
+
+Later segments inherit that time. So a leader that finds it far in the future appends an entry with
+the present time, which begins a new segment.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from itertools import pairwise
 
+from partitions.broker.storage.file_times import NO_TIME
 from partitions.broker.storage.segment import BatchFile, Segment
 
 AHEAD_MS_MIN = 100
@@ -38,16 +42,14 @@ def is_late(timestamp_ms: int, now_ms: int, retention_ms: int) -> bool:
     return timestamp_ms < max(0, now_ms - min(ahead_ms(retention_ms), CURRENT_MS_MAX))
 
 
-def plausible_arrival(file: BatchFile, now_ms: int) -> int:
-    """Return the file's `arrived_ms`. If that is in the future, limit it by the file's last write.
+def is_ahead(arrived_ms: int, now_ms: int) -> bool:
+    """Return whether an arrival comes from a clock that was clearly ahead of the present one."""
+    return arrived_ms > now_ms + 2 * AHEAD_MS_MAX
 
-    All later files inherit an entry's time. So a leader whose clock was once years ahead would
-    otherwise stop retention for as long. Any other time stays, because the file's may be too early.
-    """
-    arrived_ms = file.arrived_ms
-    if arrived_ms <= now_ms + 2 * AHEAD_MS_MAX:
-        return arrived_ms
-    return min(arrived_ms, file.filled_ms() + AHEAD_MS_MAX)
+
+def latest_arrival(files: Iterable[BatchFile]) -> int:
+    """Return the arrival for a file that gets the records of these."""
+    return max([each.arrival_before(each.end_offset) for each in files], default=NO_TIME)
 
 
 def saved_arrivals(files: Sequence[BatchFile]) -> Arrivals:
@@ -61,6 +63,6 @@ def restore_arrivals(
     """Give the files of a log that was opened or installed their `arrival_at_base`."""
     by_base = dict(saved)
     for file in [*compacted, segments[0]]:
-        file.arrival_at_base = by_base.get(file.base, -1)
+        file.arrival_at_base = by_base.get(file.base, NO_TIME)
     for previous, segment in pairwise(segments):
         segment.follow(previous)

@@ -14,6 +14,7 @@ from itertools import islice
 from typing import ClassVar, NamedTuple
 
 from partitions.broker.storage.errors import ADVICE
+from partitions.broker.storage.file_times import NO_TIME, FileTimes
 from partitions.broker.storage.files import FileCache
 from partitions.broker.storage.offset_index import IndexPoint, ReadableIndex
 from partitions.broker.storage.sidecar import MAGIC as MAGIC_BYTES
@@ -66,7 +67,6 @@ class BatchFile(ABC):
         "log_path",
         "max_timestamp",
         "size",
-        "source_written_ms",
         "unchecked_bytes",
     )
 
@@ -80,11 +80,9 @@ class BatchFile(ABC):
         self.end_offset = base
         self.size = 0
         self.max_timestamp = -1
-        self.arrival_at_base = -1
+        self.arrival_at_base = NO_TIME
         """The time of the last `Arrival` entry before the file, or -1. A compacted file has no
         entries, so this covers all its batches."""
-        self.source_written_ms = TIMESTAMP_MAX
-        """For a file that this process has compacted, the `filled_ms` of its last source."""
         self.unchecked_bytes = 0
         """The file's first this many bytes have yet to be checked for records whose timestamps are
         later than their batch headers and the index say; see `time_check`."""
@@ -129,25 +127,20 @@ class BatchFile(ABC):
             return latest_timestamp(self.check_batch(position, header), header)
         return header.max_timestamp
 
-    def latest_ms(self) -> int:
-        """Return the file's largest timestamp, or without any the time of its last write (KIP-33).
-        While that is unknown, the file does not age."""
-        if self.unchecked_bytes:
-            return TIMESTAMP_MAX
-        if self.max_timestamp >= 0 or not self.size:
-            return self.max_timestamp
-        return self.written_ms()
+    def times(self) -> FileTimes:
+        """Return the times from which the file's age counts."""
+        has_no_timestamps = self.max_timestamp < 0 < self.size
+        return FileTimes(
+            timestamp_ms=max(self.max_timestamp, NO_TIME),
+            arrival_ms=self.arrival_before(self.end_offset),
+            written_ms=self.written_ms() if has_no_timestamps else NO_TIME,
+            is_checked=not self.unchecked_bytes,
+        )
 
     def arrival_before(self, offset: int) -> int:
         """Return the time of the last `Arrival` entry below `offset`, or -1. That is exact after
         the file's first batch, and from its end on; see `partitions.broker.storage.arrivals`."""
         return self.arrival_at_base
-
-    @property
-    def arrived_ms(self) -> int:
-        """The time by which those batches had arrived that are older by their timestamps; -1 if the
-        log has had none."""
-        return self.arrival_before(self.end_offset)
 
     def written_ms(self) -> int:
         """Return the time of the last write to the file, or TIMESTAMP_MAX if it is unknown."""
@@ -156,12 +149,10 @@ class BatchFile(ABC):
         except CorruptLog:
             return TIMESTAMP_MAX
 
-    def filled_ms(self) -> int:
-        """Return `written_ms` without the writes of this process's compactions. It only serves to
-        limit an arrival, so without one the disk is not asked."""
-        if self.arrived_ms < 0:
-            return TIMESTAMP_MAX
-        return min(self.source_written_ms, self.written_ms())
+    def first_write_ms(self, now_ms: int) -> int:
+        """Estimate when the file got its first batch, by this broker's clock. After a restart, only
+        the time of its last write is known."""
+        return min(now_ms, self.written_ms())
 
     def headers(
         self, position: int, end: int, offset: int = -1
@@ -220,11 +211,11 @@ class Segment(BatchFile):
         "path",
         "raft_path",
         "salt",
-        "seen_ms",
         "side_size",
         "start",
         "tables",
         "times_saved",
+        "_first_write_ms",
         "_tail_first",
         "_tail_offset",
         "_tail_position",
@@ -247,9 +238,7 @@ class Segment(BatchFile):
         which a restart then need not read."""
         self.first_timestamp = -1
         """`segment.ms` counts from this timestamp of the first batch; -1 if there is none."""
-        self.seen_ms = -1
-        """When the broker first saw a batch in the segment, or -1. `segment.ms` counts from here if
-        the first batch has no timestamp."""
+        self._first_write_ms = NO_TIME
         self.times_saved = False
         """Whether the sidecar has a TIMES record, so that a restart needs no `time_check`."""
         self.next_point = 0
@@ -288,13 +277,16 @@ class Segment(BatchFile):
         """The open `.raft` file, which is created if it does not exist yet."""
         return self.files.get(self.raft_path, create=True)
 
+    def first_write_ms(self, now_ms: int) -> int:
+        if self._first_write_ms == NO_TIME:
+            self._first_write_ms = self.written_ms()
+        # A time in the future is that of a clock which was ahead.
+        self._first_write_ms = min(self._first_write_ms, now_ms)
+        return self._first_write_ms
+
     def began_ms(self, now_ms: int) -> int:
         """Return the time from which `segment.ms` counts. The segment must have a batch."""
-        if self.first_timestamp >= 0:
-            return self.first_timestamp
-        if self.seen_ms < 0:
-            self.seen_ms = now_ms
-        return self.seen_ms
+        return self.first_timestamp if self.first_timestamp >= 0 else self.first_write_ms(now_ms)
 
     def arrival_before(self, offset: int) -> int:
         for zero in reversed(self.tables.kept):

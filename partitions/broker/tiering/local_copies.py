@@ -51,7 +51,7 @@ class LocalCopies:
             return None
         now_ms = self._context.reactor.wall_ms()
         return replica.uploads.local_retention_target(
-            now_ms, config.local_ms, config.local_bytes, end
+            now_ms, config.local_ms, config.local_bytes, end, replica.aged_end(config.local_ms)
         )
 
     async def _turn(self) -> bool:

@@ -62,7 +62,7 @@ class Tiered(Modelled):
     def upload(self, part_bytes=1 << 23):
         """Write the next objects; returns their description, or None."""
         stable = self.log.transactions.stable_offset(self.last.offset)
-        plan = UploadPlanner(self.log).next_upload(stable, 0)
+        plan = UploadPlanner(self.log).next_upload(stable)
         if plan is None:
             return None
         packer = Packer(self.disk, plan, PREFIX, self.term, self.last.index)

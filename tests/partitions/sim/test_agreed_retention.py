@@ -86,8 +86,51 @@ def test_raising_the_feature_level_keeps_the_files_values(name, value, monkeypat
 def test_files_with_different_policies_delete_only_what_both_delete():
     files = [{POLICY: "compact"}, {POLICY: "compact,delete"}]
     assert retention.agree({}, files) == {POLICY: "compact"}
-    assert retention.agree({}, [*files, {}]) == {POLICY: ""}
+    assert retention.agree({}, [*files, {}])[POLICY] == ""
     assert retention.in_force({POLICY: "delete"}, files[0]) == {POLICY: ""}
+
+
+@pytest.mark.parametrize("before, mistake", [("delete", "compact"), ("compact", "delete")])
+def test_the_policy_from_before_returns_when_no_broker_disagrees_any_more(before, mistake):
+    cluster = started({POLICY: before})
+    restart(cluster, [1, 2], POLICY, None)
+    restart(cluster, [3], POLICY, mistake)
+    in_force(cluster, POLICY)
+    assert in_force(cluster, POLICY, 1) == {""}
+    cluster.brokers[3].crash()
+    assert in_force(cluster, POLICY, 12) == {""}, "its file still disagrees"
+    del cluster.brokers[3].settings[POLICY]
+    cluster.start()
+    assert in_force(cluster, POLICY) <= {"", before}
+    assert in_force(cluster, POLICY, 1) == {before}
+
+
+def test_the_policy_from_before_is_only_kept_during_a_disagreement():
+    disagreed = retention.agree({}, [{}, {POLICY: "compact"}])
+    assert retention.agree(disagreed, [{}, {POLICY: "compact"}]) == disagreed
+    assert retention.agree(disagreed, [{}]) == {POLICY: "delete"}
+    assert retention.agree(disagreed, [{POLICY: "compact"}]) == {POLICY: "compact"}
+
+
+def test_an_empty_policy_stays_if_a_file_chose_it_or_the_one_from_before_is_unknown():
+    disagreed = retention.agree({}, [{}, {POLICY: "compact"}])
+    assert retention.agree(disagreed, [{}, {POLICY: ""}]) == {POLICY: ""}
+    assert retention.agree({POLICY: ""}, [{}, {}]) == {POLICY: ""}
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize(
+    "right, wrong",
+    [
+        (" and has_all_files", ""),
+        ("_POLICY: before}", "_POLICY: 'delete'}"),
+        ("is not None", "== 0"),
+    ],
+)
+def test_mutant_of_the_policy_from_before_is_caught(right, wrong, monkeypatch):
+    mutate(monkeypatch, retention.agree, right, wrong)
+    with pytest.raises(AssertionError):
+        test_the_policy_from_before_returns_when_no_broker_disagrees_any_more("compact", "delete")
 
 
 @pytest.mark.guard

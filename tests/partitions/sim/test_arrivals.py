@@ -4,8 +4,11 @@ import pytest
 
 from metadata.cluster.feature_levels import ARRIVALS, LEVEL_FEATURE
 from metadata.cluster.quorum import controller
+from partitions.broker.replicas.arrival_clock import ArrivalClock
 from partitions.broker.replicas.replica import PartitionReplica
 from partitions.broker.storage import arrivals, retention
+from partitions.broker.storage.compaction import periods
+from partitions.broker.storage.compaction.writing import CompactionWriter
 from partitions.broker.storage.log.partition_log import PartitionLog
 from partitions.broker.storage.segment import Segment
 from partitions.broker.storage.states import controls
@@ -16,6 +19,7 @@ from tests.partitions.sim.settings_kit import TOPIC, succeed
 
 SETTINGS = {"log.retention.check.interval.ms": "500", "log.cleaner.backoff.ms": "500"}
 RETENTION_S = 20
+DAY_MS = 86_400_000
 
 
 class Topic:
@@ -30,10 +34,10 @@ class Topic:
         self.cluster.run(self.client.create_topic("t", 1, min(3, nodes), named))
         self.began_us = self.cluster.reactor.now_us()
 
-    def produce(self, age_ms=None, size=1, timestamp=1000):
+    def produce(self, age_ms=None, size=1, timestamp=1000, key=None):
         if age_ms is not None:
             timestamp = self.cluster.reactor.wall_ms() - age_ms
-        key = str(self.cluster.reactor.now_us()).encode()
+        key = key or str(self.cluster.reactor.now_us()).encode()
         batch = build_batch([Record(key=key, value=bytes(size))], base_timestamp=timestamp)
         self.cluster.run(self.client.produce("t", 0, bytes(batch)))
 
@@ -160,11 +164,10 @@ def test_a_clock_that_was_fast_does_not_stop_retention(age_ms):
     topic.produce(age_ms=age_ms, size=800)
     assert topic.starts_at(RETENTION_S - 0.1) == {0}
     assert topic.starts_at(RETENTION_S + 9.9) <= {0, 1}
-    assert topic.starts_at(RETENTION_S + 12 + arrivals.AHEAD_MS_MAX / 1000) == {2}
+    assert topic.starts_at(RETENTION_S + 12) == {2}
 
 
-def test_compactions_do_not_renew_the_time_of_a_clock_that_was_fast(monkeypatch):
-    monkeypatch.setattr(arrivals, "AHEAD_MS_MAX", 1000)
+def test_compactions_do_not_renew_the_time_of_a_clock_that_was_fast():
     topic = Topic(
         nodes=1, cleanup_policy="compact,delete", segment_bytes=1024, min_cleanable_dirty_ratio=0.05
     )
@@ -195,17 +198,151 @@ def test_a_compaction_keeps_the_arrival_on_a_follower_whose_clock_is_slow():
     assert topic.starts_at(RETENTION_S - 0.1) == {0}
 
 
+def set_clock(broker, skew_ms):
+    """Make a broker's clock wrong by so much, also for the times of its files."""
+    process = broker.process
+    process.wall_skew_ms = skew_ms
+    broker.disk.wall_ms = process.wall_ms
+
+
+def start_slow(broker):
+    """Set a broker's clock back, as if that had happened before its start."""
+    set_clock(broker, -DAY_MS)
+    broker.broker.manager.arrival_clock.__init__(broker.process)
+
+
+@pytest.mark.parametrize("stamps", ["CreateTime", "LogAppendTime"])
+@pytest.mark.parametrize("basis", ["arrival", "timestamp"])
+def test_records_that_were_stamped_by_a_fast_clock_expire_by_uptime(basis, stamps):
+    topic = Topic(nodes=1, retention_basis=basis, message_timestamp_type=stamps)
+    set_clock(topic.cluster.leader("t", 0), 365 * DAY_MS)
+    topic.produce(age_ms=-365 * DAY_MS)
+    set_clock(topic.cluster.leader("t", 0), 0)
+    assert topic.starts_at(RETENTION_S - 0.1) == {0}
+    assert topic.starts_at(RETENTION_S + 2) == {1}
+
+
+def test_a_timestamp_in_the_future_counts_if_the_topic_allows_it():
+    topic = Topic(nodes=1, message_timestamp_after_max_ms=2 * DAY_MS)
+    topic.produce(age_ms=-DAY_MS)
+    assert topic.starts_at(2 * RETENTION_S) == {0}
+
+
+def test_a_busy_segment_that_began_in_the_future_is_rolled():
+    topic = Topic(nodes=1, segment_ms=5000, retention_basis="timestamp")
+    set_clock(topic.cluster.leader("t", 0), 365 * DAY_MS)
+    topic.produce(age_ms=-365 * DAY_MS)
+    set_clock(topic.cluster.leader("t", 0), 0)
+    for second in range(1, RETENTION_S + 10):
+        topic.produce(age_ms=0)
+        (start,) = topic.starts_at(second)
+    assert 0 < start < 10
+
+
+def test_frequent_restarts_do_not_keep_the_arrivals_of_a_fast_clock():
+    topic = Topic(nodes=1)
+    set_clock(topic.cluster.leader("t", 0), 365 * DAY_MS)
+    topic.produce()
+    set_clock(topic.cluster.leader("t", 0), 0)
+    topic.restart()
+    topic.starts_at(5)
+    topic.produce(age_ms=0)
+    topic.starts_at(15)
+    topic.restart()
+    assert topic.starts_at(RETENTION_S - 0.1) == {0}
+    assert topic.starts_at(RETENTION_S + 7) == {2}
+
+
+@pytest.mark.parametrize("stamps", ["CreateTime", "LogAppendTime"])
+def test_a_clock_that_is_set_back_and_then_corrected_deletes_nothing_early(stamps):
+    topic = Topic(nodes=1, message_timestamp_type=stamps, segment_bytes=1024)
+    topic.produce(size=800)
+    set_clock(topic.cluster.leader("t", 0), -DAY_MS)
+    topic.starts_at(8)
+    topic.produce(size=800)
+    assert topic.starts_at(10) == {0}
+    set_clock(topic.cluster.leader("t", 0), 0)
+    assert topic.starts_at(RETENTION_S - 0.1) == {0}
+    assert topic.starts_at(RETENTION_S + 7.9) == {1}
+    assert topic.starts_at(RETENTION_S + 10) == {2}
+
+
+def test_a_broker_that_starts_with_a_slow_clock_takes_arrivals_from_the_others():
+    topic = Topic()
+    slow = topic.cluster.leader("t", 0)
+    start_slow(slow)
+    topic.starts_at(17)
+    assert topic.cluster.leader("t", 0) is slow
+    topic.produce()
+    set_clock(slow, 0)
+    assert topic.starts_at(RETENTION_S + 16.9) == {0}
+    assert topic.starts_at(RETENTION_S + 19) == {1}
+
+
+def test_a_slow_clock_that_nobody_notices_does_not_age_earlier_records():
+    topic = Topic(nodes=1)
+    topic.produce()
+    topic.restart()
+    broker = topic.cluster.brokers[1]
+    start_slow(broker)
+    topic.produce()
+    set_clock(broker, 0)
+    assert topic.starts_at(RETENTION_S - 0.1) == {0}
+
+
+@pytest.mark.parametrize("age_ms", [0, None], ids=["current", "old"])
+def test_a_busy_key_does_not_keep_the_records_of_other_keys(age_ms):
+    topic = Topic(
+        nodes=1, cleanup_policy="compact,delete", segment_ms=1000, min_cleanable_dirty_ratio=0.05
+    )
+    topic.produce(age_ms=age_ms, key=b"quiet")
+    for second in range(1, RETENTION_S + 6):
+        topic.produce(age_ms=age_ms, size=800, key=b"busy")
+        (start,) = topic.starts_at(second)
+        assert start == 0 or second >= RETENTION_S
+    assert start > 0
+    assert topic.replicas()[0].log.compacted.files
+
+
 def backfill(policy, event):
     return lambda: test_a_backfill_stays_for_the_retention_and_no_longer(policy, event, 1000)
 
 
 STREAM = test_a_stream_of_old_timestamps_rolls_and_expires
+WAS_FAST = test_a_clock_that_was_fast_does_not_stop_retention
+STAMPED = test_records_that_were_stamped_by_a_fast_clock_expire_by_uptime
+ALLOWED = test_a_timestamp_in_the_future_counts_if_the_topic_allows_it
+RESTARTS = test_frequent_restarts_do_not_keep_the_arrivals_of_a_fast_clock
+SET_BACK = test_a_clock_that_is_set_back_and_then_corrected_deletes_nothing_early
+STARTS_SLOW = test_a_broker_that_starts_with_a_slow_clock_takes_arrivals_from_the_others
+UNNOTICED = test_a_slow_clock_that_nobody_notices_does_not_age_earlier_records
+BUSY_KEY = test_a_busy_key_does_not_keep_the_records_of_other_keys
 MUTANTS = [
-    (retention._local_ms, "if config.by_arrival", "if False", backfill("delete", "restart")),
+    (retention._age, "if not config.by_arrival", "if True", backfill("delete", "restart")),
+    (retention._age, "if is_aged or ", "if ", lambda: WAS_FAST(0)),
+    (retention._age, " or (is_wrong and is_aged)", "", lambda: STAMPED("arrival", "LogAppendTime")),
+    (retention._age, "(is_wrong and is_aged)", "is_aged", ALLOWED),
+    (retention._age, "return _Age.UNKNOWN", "return _Age.YOUNG", RESTARTS),
+    (retention._age, "return _Age.UNKNOWN", "return _Age.EXPIRED", RESTARTS),
+    (ArrivalClock.now_ms, "if not is_set_back or", "if True or", lambda: SET_BACK("CreateTime")),
+    (ArrivalClock.now_ms, "self._cluster_ms is not None", "False", STARTS_SLOW),
+    (PartitionLog._arrives_too_late, "if arrived_ms < active.", "if 0 > 1 + active.", UNNOTICED),
+    (periods.boundaries, "own != last", "False", lambda: BUSY_KEY(0)),
+    (
+        CompactionWriter._end_at_boundary,
+        "self.end(self._boundaries[number])\n        self.start(self._boundaries[number])",
+        "self.end(offset)\n        self.start(offset)",
+        lambda: BUSY_KEY(None),
+    ),
     (PartitionReplica._record_arrival, "now_ms > self._arrival_ms", "self._arrival_ms < 0", STREAM),
     (PartitionLog._arrives_too_late, "arrived_ms < 0", "True", STREAM),
     (controls.spent_controls, "*last_at_offset[-2:],", "", STREAM),
-    (PartitionLog.adopt, "base = arrived_ms", "base = -1", backfill("compact,delete", "restart")),
+    (
+        PartitionLog.adopt,
+        "files, arrivals)",
+        "files, [-1] * len(files))",
+        backfill("compact,delete", "restart"),
+    ),
     (arrivals.saved_arrivals, ">= 0", "< 0", backfill("compact,delete", "reassign")),
     (
         Segment.follow,

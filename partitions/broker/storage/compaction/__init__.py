@@ -14,6 +14,7 @@ The log knows the files, and a child process does the work. Start reading at `pa
     log      part, files      the compacted files of one log, and reads from them
              adoption         what can be compacted, and whether a result still fits
              bounds           where a job ends that would be too large for its messages
+             periods          which files must not be merged, so that retention can delete them
              stream           sends the files to a follower, where `receiving` writes them
     process  process, serving the child process, and its exchange with the broker
              compact          the passes of one compaction

@@ -70,7 +70,7 @@ class DirtySegments:
         for segment in segments[len(known.sources) : -1]:
             if segment.last_index > index:
                 break
-            segment_ms = segment.latest_ms()
+            segment_ms = segment.times().latest_ms
             is_blocked = segment.end_offset > end_offset or segment_ms > newest_ms
             if is_blocked:
                 break

@@ -97,7 +97,7 @@ class _Rounds:
         is_last = latest.end == self._end
         generation = f"{job.generation}" if is_last else f"{job.generation}.{len(self._writers)}"
         writer = CompactionWriter(
-            self._fs, self._pace, job.directory, generation, job.segment_bytes
+            self._fs, self._pace, job.directory, generation, job.segment_bytes, job.boundaries
         )
         self._writers.append(writer)
         read, kept, unreadable = self._rewrite(latest, writer)

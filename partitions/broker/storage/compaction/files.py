@@ -13,6 +13,7 @@ from partitions.broker.storage.compaction.index import (
 )
 from partitions.broker.storage.compaction.job import CompactedSegment, CompactionSource
 from partitions.broker.storage.errors import ADVICE
+from partitions.broker.storage.file_times import NO_TIME
 from partitions.broker.storage.files import FileCache
 from partitions.broker.storage.offset_index import SparseIndex
 from partitions.broker.storage.segment import BatchFile, FilePosition
@@ -35,13 +36,16 @@ class CompactedFile(BatchFile):
 
     has_gaps = True
 
-    def __init__(self, files: FileCache, directory: str, segment: CompactedSegment) -> None:
+    def __init__(
+        self, files: FileCache, directory: str, segment: CompactedSegment, arrival_ms: int = NO_TIME
+    ) -> None:
         super().__init__(files, f"{directory}/{segment.name}", segment.base)
         self.segment = segment
         self.index_path = index_name(self.log_path)
         self.end_offset = segment.end
         self.size = segment.size
         self.max_timestamp = segment.max_timestamp
+        self.arrival_at_base = arrival_ms
         self.hides_times = False
         """Whether a `TimeCheck` has found records that are later than the index says, so that
         look-ups by time may miss them."""

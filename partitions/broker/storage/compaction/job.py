@@ -44,6 +44,8 @@ class CompactionJob(NamedTuple):
     reads_markers: bool = False
     """Whether `aborted` has only the transactions whose markers come after the sources. The others
     are too many for a message, so they are found by an extra pass over the dirty part."""
+    boundaries: tuple[int, ...] = ()
+    """No new file has records from both sides of one of these ascending offsets; see `periods`."""
 
 
 class CompactedSegment(NamedTuple):

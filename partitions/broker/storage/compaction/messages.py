@@ -49,6 +49,7 @@ _JOB = _struct(
     bytes_per_second=_Rate(),
     drops_markers_at_once=BOOL,
     reads_markers=BOOL,
+    boundaries=Items(_INT, FILES_MAX),
 )
 _RESULT = Tagged(
     (

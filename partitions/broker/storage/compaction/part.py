@@ -96,11 +96,13 @@ class CompactedPart:
         """Return whether `job` is the compaction that was begun last, and has had no result yet."""
         return job.generation == self._running
 
-    def replace(self, segments: Sequence[CompactedSegment]) -> None:
-        """Use these compacted files from now on, and mark all earlier ones for deletion."""
+    def replace(self, segments: Sequence[CompactedSegment], arrivals: Sequence[int]) -> None:
+        """Use these compacted files from now on, each with its records' arrival, and mark all
+        earlier ones for deletion."""
         self._running = -1
         self._remove(self.files)
-        self._use([CompactedFile(self._cache, self._path, each) for each in segments])
+        pairs = zip(segments, arrivals, strict=True)
+        self._use([CompactedFile(self._cache, self._path, *pair) for pair in pairs])
 
     def drop_below(self, offset: int) -> bool:
         """Mark the files that end at or below `offset` for deletion. Return whether there were

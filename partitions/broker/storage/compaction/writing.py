@@ -1,5 +1,8 @@
 """Writes the new files of a compaction."""
 
+from bisect import bisect_left
+from collections.abc import Sequence
+
 from partitions.broker.storage.compaction.index import IndexBuilder, index_name
 from partitions.broker.storage.compaction.job import CompactedSegment
 from partitions.broker.storage.compaction.names import compacted_name
@@ -28,12 +31,14 @@ class CompactionWriter:
         directory: str,
         generation: str,
         segment_bytes: int,
+        boundaries: Sequence[int],
     ) -> None:
         self._fs = fs
         self._pace = pace
         self._directory = directory
         self._generation = generation
         self._segment_bytes = segment_bytes
+        self._boundaries = boundaries
         self._segments: list[CompactedSegment] = []
         self._paths: list[str] = []
         """All files created so far."""
@@ -58,8 +63,10 @@ class CompactionWriter:
         return self._fs.open(path, create=True)
 
     def add(self, batch: Buffer) -> None:
-        """Append a batch, in a new file if it does not fit."""
+        """Append a batch, in a new file if it does not fit or lies beyond a boundary."""
         header = parse_header(batch)
+        if self._index.size and self._boundaries:
+            self._end_at_boundary(header.base_offset)
         size, span = self._index.size + len(batch), header.next_offset - self._base
         if self._index.size and (size > self._segment_bytes or span > SPAN_MAX // 2):
             self.end(header.base_offset)
@@ -69,6 +76,14 @@ class CompactionWriter:
         self._buffer += batch
         if len(self._buffer) >= BUFFER_BYTES:
             self._flush()
+
+    def _end_at_boundary(self, offset: int) -> None:
+        # The file ends at the first boundary, and not at `offset`. Otherwise it would get the
+        # arrival of the later sources in between, although none of their records is left.
+        number = bisect_left(self._boundaries, self._batches_end)
+        if number < len(self._boundaries) and self._boundaries[number] <= offset:
+            self.end(self._boundaries[number])
+            self.start(self._boundaries[number])
 
     def gap(self, header: BatchHeader) -> int:
         """Return how many offsets in a row would have no batch if this batch were left out."""

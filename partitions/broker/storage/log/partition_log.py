@@ -22,7 +22,7 @@ from itertools import chain
 from typing import Self
 
 from partitions.broker.storage import reading, retention
-from partitions.broker.storage.arrivals import saved_arrivals
+from partitions.broker.storage.arrivals import latest_arrival, saved_arrivals
 from partitions.broker.storage.compaction.adoption import Compactable, DirtySegments, matches
 from partitions.broker.storage.compaction.job import CompactedSegment, CompactionJob
 from partitions.broker.storage.compaction.part import CompactedPart
@@ -358,6 +358,11 @@ class PartitionLog:
         return [*self.compacted.files, *self._segments]
 
     @only_reads
+    def files_between(self, low: int, high: int) -> list[BatchFile]:
+        """Return those of `batch_files` that have any of the offsets `low` to `high` - 1."""
+        return [*_between(self.compacted.files, low, high), *_between(self._segments, low, high)]
+
+    @only_reads
     def files_after(self, offset: int) -> list[BatchFile]:
         """Return those of `batch_files` that end after `offset`."""
         files, segments = self.compacted.files, self._segments
@@ -677,9 +682,12 @@ class PartitionLog:
 
     def _arrives_too_late(self, active: Segment, arrived_ms: int) -> bool:
         """Return whether batches that arrive then must begin the next segment. Otherwise a stream
-        of equal, old timestamps would keep one segment young until it is full."""
+        of equal, old timestamps would keep one segment young until it is full, and a clock that is
+        behind would make the segment's earlier records older."""
         if arrived_ms < 0 or not active.size:
             return False
+        if arrived_ms < active.arrival_before(active.end_offset):
+            return self.sync.may_create()
         began_ms = max(active.first_timestamp, active.arrival_before(active.base + 1))
         return is_full(self.config, 0, began_ms, arrived_ms) and self.sync.may_create()
 
@@ -855,22 +863,31 @@ class PartitionLog:
         return bool(self._garbage or self.compacted.garbage()) or is_due
 
     @only_reads
-    def retention_target(self, now_ms: int, high_watermark: int) -> int | None:
+    def retention_target(self, now_ms: int, high_watermark: int, aged_end: int = 0) -> int | None:
         """Return the log start offset that retention calls for, or None for no change.
 
-        Nothing is deleted here: the leader proposes an entry that moves the log start there.
+        Nothing is deleted here: the leader proposes an entry that moves the log start there. The
+        replica has had the records below `aged_end` for longer than `retention.ms`.
         """
         if self.is_restoring:
             return None
         config, start = self.config, self.log_start_offset
         if self.tier.segments:
+            local = self.files_after(self.tier.end)
             return retention.tiered_retention_target(
-                self.tier, self.files_after(self.tier.end), config, start, now_ms, high_watermark
+                self.tier, local, config, start, now_ms, high_watermark, aged_end
             )
         files: Iterable[BatchFile] = chain(self.compacted.files, self._segments)
         size, beside = self.size_bytes, self._bytes_beside
         return retention.retention_target(
-            files, config, start, now_ms, high_watermark, size_bytes=size, beside=beside
+            files,
+            config,
+            start,
+            now_ms,
+            high_watermark,
+            size_bytes=size,
+            aged_end=aged_end,
+            beside=beside,
         )
 
     def committed(self, index: int, offset: int) -> None:
@@ -1021,7 +1038,7 @@ class PartitionLog:
         """
         active = self._segments[-1]
         is_old = active.size and active.began_ms(now_ms) < now_ms - age_ms
-        if is_old and now_ms - self._rolled_ms >= age_ms // 10:
+        if is_old and abs(now_ms - self._rolled_ms) >= age_ms // 10:
             self._rolled_ms = now_ms
             self._roll()
 
@@ -1070,12 +1087,8 @@ class PartitionLog:
         if count is None:
             self.compacted.discard(job.generation)
             return False
-        sources = [self.file_at(each.end - 1) for each in files]
-        times = [(each.arrived_ms, each.filled_ms()) for each in sources]
-        self.compacted.replace(files)
-        for file, (arrived_ms, filled_ms) in zip(self.compacted.files, times, strict=True):
-            file.arrival_at_base = arrived_ms
-            file.source_written_ms = filled_ms
+        arrivals = [latest_arrival(self.files_between(each.base, each.end)) for each in files]
+        self.compacted.replace(files, arrivals)
         self.sync.names_changed()
         self._manifest = None
         if count:
@@ -1228,3 +1241,9 @@ class PartitionLog:
             return None
         self._unsaved_from, self._unsaved_bytes = last.index + 1, 0
         return partial(encode_recent, last, self.states.copy(last.offset))
+
+
+@only_reads
+def _between(files: Sequence[BatchFile], low: int, high: int) -> Sequence[BatchFile]:
+    first = bisect_right(files, low, key=lambda file: file.end_offset)
+    return files[first : bisect_left(files, high, key=lambda file: file.base)]

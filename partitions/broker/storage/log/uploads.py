@@ -4,11 +4,11 @@ from dataclasses import dataclass, replace
 from itertools import chain
 
 from partitions.broker.storage import reading, retention
-from partitions.broker.storage.arrivals import plausible_arrival
+from partitions.broker.storage.arrivals import latest_arrival
 from partitions.broker.storage.log.partition_log import ABORTED_PER_TURN, PartitionLog
 from partitions.broker.storage.remote.objects import SegmentUpload
 from partitions.broker.storage.remote.segments import RemoteSegment
-from partitions.broker.storage.segment import BatchFile, Segment
+from partitions.broker.storage.segment import BatchFile
 from partitions.broker.storage.states.transactions import AbortedTransaction
 from raftlog.only_reads import only_reads
 from raftlog.thresholds import threshold
@@ -50,7 +50,7 @@ class UploadPlanner:
         file = log.file_at(max(log.tier.end, log.log_start_offset))
         return None if file is log.segments[-1] or file.end_offset > stable_offset else file
 
-    def next_upload(self, stable_offset: int, now_ms: int) -> SegmentUpload | None:
+    def next_upload(self, stable_offset: int) -> SegmentUpload | None:
         """Plan the next upload, or return None if no sealed file below the last stable offset
         waits.
 
@@ -63,17 +63,17 @@ class UploadPlanner:
         if log.is_restoring or file is None:
             return None
         base = start if start == tiered_end else max(tiered_end, file.position_before(start).offset)
-        return self._upload_of(base, file.end_offset, now_ms)
+        return self._upload_of(base, file.end_offset)
 
-    def upload_again(self, segment: RemoteSegment, now_ms: int) -> SegmentUpload | None:
+    def upload_again(self, segment: RemoteSegment) -> SegmentUpload | None:
         """Plan the upload that recreates a remote segment's objects. Return None unless all its
         records are on this disk."""
         log = self._log
         if segment.base < log.files_start or segment.end > log.end:
             return None
-        return self._upload_of(segment.base, segment.end, now_ms)
+        return self._upload_of(segment.base, segment.end)
 
-    def _upload_of(self, base: int, end: int, now_ms: int) -> SegmentUpload:
+    def _upload_of(self, base: int, end: int) -> SegmentUpload:
         log = self._log
         scan = self._find_aborted(base, end)
         file = log.file_at(base)
@@ -90,7 +90,7 @@ class UploadPlanner:
         first = (reading.epoch_at(epochs, base)[0], base)
         own = (first, *[epoch for epoch in epochs if base < epoch[1] < scan.end])
         aborted, rest = tuple(scan.found), tuple(further)
-        arrived_ms = plausible_arrival(log.file_at(scan.end - 1), now_ms)
+        arrived_ms = latest_arrival(log.files_between(base, scan.end))
         return SegmentUpload(
             file.log_path, position, size, base, scan.end, has_gaps, own, aborted, rest, arrived_ms
         )
@@ -132,14 +132,14 @@ class UploadPlanner:
         files = [file for file in log.files_after(start) if file.size]
         if not files:
             return 0, 0
-        return sum([file.size for file in files]), max(0, now_ms - _arrived_ms(files[0], now_ms))
+        return sum([file.size for file in files]), max(0, now_ms - files[0].first_write_ms(now_ms))
 
     def open_for_ms(self, now_ms: int) -> int:
         """Return the time since the active segment got its first batch, whatever that batch's
         timestamp is; -1 if it is empty. The first call that sees a batch starts the count, so call
         this periodically."""
         active = self._log.segments[-1]
-        return max(0, now_ms - _arrived_ms(active, now_ms)) if active.size else -1
+        return now_ms - active.first_write_ms(now_ms) if active.size else -1
 
     @property
     @only_reads
@@ -149,10 +149,16 @@ class UploadPlanner:
 
     @only_reads
     def local_retention_target(
-        self, now_ms: int, retention_ms: int, retention_bytes: int, end: int = 1 << 62
+        self,
+        now_ms: int,
+        retention_ms: int,
+        retention_bytes: int,
+        end: int = 1 << 62,
+        aged_end: int = 0,
     ) -> int | None:
         """Return the offset below which local retention by these limits may delete segments, or
-        None for no change. It is never beyond the uploaded records, or beyond `end`."""
+        None for no change. It is never beyond the uploaded records, or beyond `end`. The replica
+        has had the records below `aged_end` for longer than `retention_ms`."""
         log = self._log
         config = replace(log.config, retention_ms=retention_ms, retention_bytes=retention_bytes)
         config = replace(config, by_arrival=False)  # The records stay in the object store.
@@ -160,15 +166,12 @@ class UploadPlanner:
         end = min(end, log.tier.end)
         files = chain(log.compacted.files, log.segments)
         return retention.retention_target(
-            files, config, start, now_ms, end, size_bytes=log.batch_bytes, by_last_write=True
+            files,
+            config,
+            start,
+            now_ms,
+            end,
+            size_bytes=log.batch_bytes,
+            aged_end=aged_end,
+            by_last_write=True,
         )
-
-
-def _arrived_ms(file: BatchFile, now_ms: int) -> int:
-    """Estimate when the file got its first batch, by this broker's clock. After a restart, only the
-    time of the file's last write is known."""
-    if not isinstance(file, Segment):
-        return min(now_ms, file.written_ms())
-    if file.seen_ms < 0:
-        file.seen_ms = min(now_ms, file.written_ms())
-    return file.seen_ms

@@ -43,7 +43,7 @@ class SegmentUpload(NamedTuple):
     """The upload continues in these files, each given with the number of bytes before it. Replicas
     roll their segments independently, so one remote segment may span several local files."""
     arrived_ms: int = -1
-    """See `BatchFile.arrived_ms`."""
+    """See `FileTimes.arrival_ms`."""
 
     def locate(self, position: int) -> tuple[str, int, int]:
         """Return the file that has this byte of the upload, the byte's position there, and how many

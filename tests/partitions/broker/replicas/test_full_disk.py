@@ -132,6 +132,18 @@ def test_coordinators_take_only_their_part_of_the_reserve(free, start_bytes, lef
     assert 0 <= commit_until_refused(rig) - left * MINIMUM <= 3000
 
 
+@pytest.mark.parametrize(("start_bytes", "left"), [(0, 7 / 16), (500_000, 9 / 16)])
+def test_dead_letters_leave_a_part_of_the_reserve_to_coordinators(start_bytes, left) -> None:
+    rig = Rig(MINIMUM - 1)
+    rig.guard.start_bytes = start_bytes
+    with pytest.raises(KafkaError, match="too full even for dead letters"):
+        while True:
+            rig.guard.take_dead_letters(1000)
+            rig.disk.capacity_bytes -= 1000
+    assert 0 <= rig.disk.capacity_bytes - left * MINIMUM <= 3000
+    assert 0 <= commit_until_refused(rig) - (left - 1 / 16) * MINIMUM <= 3000
+
+
 def test_restarts_give_coordinators_no_more_space() -> None:
     left = commit_until_refused(Rig(MINIMUM))
     restarted = Rig(left)

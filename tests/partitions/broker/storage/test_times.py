@@ -49,7 +49,7 @@ def assert_found(log, records):
     assert log.max_timestamp() == max(records, key=lambda each: each[0])
     for file in log.batch_files():
         times = [at for at, offset in records if file.base <= offset < file.end_offset]
-        assert file.latest_ms() == max(times, default=-1)
+        assert file.times().latest_ms == max(times, default=-1)
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -107,7 +107,7 @@ def test_a_truncation_ends_a_check_without_a_result():
     check.apply()
     assert check.is_over and file.unchecked_bytes == file.size
     checked(model.log)
-    assert file.latest_ms() == NOW + 11
+    assert file.times().latest_ms == NOW + 11
 
 
 def test_a_segment_without_timestamps_ages_from_its_last_write():
@@ -125,7 +125,9 @@ def test_a_segment_without_timestamps_ages_from_its_last_write():
 
 
 def test_a_segment_that_begins_without_a_timestamp_is_closed_by_the_brokers_clock():
-    model = Modelled(VirtualDisk(Random(1)), replace(KEPT, segment_ms=100))
+    disk = VirtualDisk(Random(1))
+    disk.wall_ms = lambda: NOW
+    model = Modelled(disk, replace(KEPT, segment_ms=100))
     append(model, -1, span=1)
     append(model, NOW)
     assert model.log.begins_without_time

@@ -3,7 +3,6 @@
 import pytest
 
 from metadata.cluster.settings.tiering import RESTORE_FROM, RESTORE_OFFSETS
-from partitions.broker.storage.arrivals import AHEAD_MS_MAX
 from partitions.broker.storage.log.uploads import UploadPlanner
 from partitions.broker.tiering.restore import TieredRestore
 from partitions.protocol.records import Record, build_batch
@@ -41,7 +40,7 @@ def test_uploads_and_their_restored_copies_stay_for_the_retention():
     rig.run(story())
 
 
-def test_an_upload_does_not_keep_the_time_of_a_clock_that_was_fast():
+def test_uploads_from_a_clock_that_was_fast_expire_by_uptime():
     rig = Rig(log_retention_check_interval_ms="500")
 
     async def story():
@@ -53,7 +52,7 @@ def test_an_upload_does_not_keep_the_time_of_a_clock_that_was_fast():
             await rig.client.produce(TOPIC, 0, batch)
         await rig.cluster.sleep(10 * US)
         assert (rig.leader.log_start_offset, rig.leader.local_start_offset) == (0, 3)
-        await rig.cluster.sleep(15 * US + AHEAD_MS_MAX * 1000)
+        await rig.cluster.sleep(15 * US)
         assert rig.leader.log_start_offset == 3
 
     rig.run(story())
@@ -74,11 +73,43 @@ def test_an_upload_keeps_an_arrival_that_is_later_than_the_time_of_its_file():
     rig.run(story())
 
 
+def test_uploads_from_a_clock_that_was_fast_expire_with_later_ones_despite_restarts():
+    rig = Rig(log_retention_check_interval_ms="500")
+    cluster = rig.cluster
+
+    async def produce_three():
+        batch = bytes(build_batch([Record(value=bytes(1000))], base_timestamp=1000))
+        for _ in range(3):
+            await rig.client.produce(TOPIC, 0, batch)
+
+    def restart_after(seconds):
+        cluster.run(idle(seconds))
+        for broker in cluster.brokers.values():
+            broker.crash()
+        cluster.start()
+        cluster.run(rig.client.list_offsets(TOPIC, 0))
+
+    async def idle(seconds):
+        await cluster.sleep(seconds * US)
+
+    cluster.run(rig.create(SETTINGS))
+    process = cluster.leader(TOPIC, 0).process
+    process.wall_skew_ms = 365 * 86_400_000
+    cluster.run(produce_three())
+    process.wall_skew_ms = 0
+    restart_after(5)
+    cluster.run(produce_three())
+    restart_after(12)
+    assert (rig.leader.log_start_offset, rig.leader.local_start_offset) == (0, 6)
+    cluster.run(idle(10))
+    assert rig.leader.log_start_offset == 6
+
+
 @pytest.mark.guard
 @pytest.mark.parametrize(
     "function, right, wrong",
     [
-        (UploadPlanner._upload_of, "plausible_arrival(log.file_at(scan.end - 1), now_ms)", "-1"),
+        (UploadPlanner._upload_of, "latest_arrival(log.files_between(base, scan.end))", "-1"),
         (TieredRestore.copy_next, "self._wall_ms()", "-1"),
     ],
 )
