@@ -11,6 +11,7 @@ At each partition's leader:
 - `share_partition` decides which records are acquired by whom, and which are done. Its *window* is
   the range of offsets that one group has in flight in one partition.
 - `leader` drives the windows and writes their state, and `reading` reads the log for them.
+  `partial_batches` cuts a batch down to the acquired records.
 - `idle_partitions` keeps the pauses between deliveries (`partitions.protocol.redelivery_backoff`)
   while a group has no members. `isolation` finds the record that crashes workers.
 - `dead_letters` writes failed records to a dead-letter topic; `dead_letter_batch` encodes them.

@@ -18,10 +18,10 @@ from math import inf
 from typing import NamedTuple
 
 from partitions.broker.coordinators.groups.share.idle_partitions import RestingWindows
+from partitions.broker.coordinators.groups.share.partial_batches import DecodedBatches
 from partitions.broker.coordinators.groups.share.reading import (
     ShareDemand,
     ShareReader,
-    with_records,
 )
 from partitions.broker.coordinators.groups.share.share_partition import (
     Acknowledgement,
@@ -143,7 +143,7 @@ class LedSharePartition:
         self.rests = False
         """Whether no member fetches from this broker any more. The share partition then closes as
         soon as its state and its dead letters are written."""
-        self._reader = ShareReader(replica)
+        self._reader = ShareReader(replica, leader.decoded_batches)
         self._is_reading = False
         """Whether a read from the disk is in flight; there is at most one."""
         self._read_failed: ReadFailed | None = None
@@ -477,7 +477,7 @@ class LedSharePartition:
             )
             self._leader.touched(self)
             if acquired:
-                return Delivery(with_records(batches, acquired), acquired)
+                return Delivery(self._reader.records_of(batches, acquired), acquired)
         self._reactor.call_soon(self._watchers.wake)  # nothing but markers so far
         return NOTHING
 
@@ -588,6 +588,7 @@ class ShareLeader:
         self.write_dead_letters = write_dead_letters
         self.traffic = GroupTraffic()
         self.resting = RestingWindows()
+        self.decoded_batches = DecodedBatches()
         self._doubted: set[str] = set()
         """`forget_deleted_groups` has asked the group coordinators whether these share groups still
         exist, and has no response yet."""

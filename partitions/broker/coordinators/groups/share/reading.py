@@ -10,6 +10,11 @@ from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from partitions.broker.coordinators.groups.share.partial_batches import (
+    CUT_BYTES_MIN,
+    DecodedBatch,
+    DecodedBatches,
+)
 from partitions.broker.coordinators.groups.share.share_partition import (
     Acquired,
     IfIsolated,
@@ -19,14 +24,15 @@ from partitions.broker.replicas.interface import Replica
 from partitions.protocol.errors import KafkaError
 from partitions.protocol.records import HEADER_BYTES, BatchHeader, decompress, with_visibility
 from partitions.protocol.records.record import invalid, read_varint
+from raftlog.types import Buffer
 
 RECORDS_MAX = 100_000
 """A compacted batch with more records than this is not decoded to find the offsets whose records
 were removed. Members then acquire all its offsets, and must acknowledge the empty ones as gaps.
 Compacted topics have the same limit on records per batch."""
 DECODED_BYTES = 1024 * 1024
-"""One fetch decompresses about this many bytes at most to find the offsets that compaction has
-emptied, because that work blocks the event loop."""
+"""One fetch decompresses about this many bytes at most, to find the offsets that compaction has
+emptied or to cut batches, because that work blocks the event loop."""
 
 Batch = tuple[BatchHeader, memoryview, bool]
 """A batch's header, its bytes, and whether members may get its records (not those of a marker, for
@@ -48,8 +54,13 @@ class ShareDemand(NamedTuple):
 class ShareReader:
     """Reads the log of one partition for one share group."""
 
-    def __init__(self, replica: Replica) -> None:
+    def __init__(self, replica: Replica, cache: DecodedBatches) -> None:
         self._replica = replica
+        self._cache = cache
+        self._key = object()
+        """This reader's key in `cache`, which must not keep the replica in memory."""
+        self._read_with = (False, 0)
+        """The isolation and the compacted end of the last read. The cached batch needs the same."""
         self._record_bytes = 1000
         """The average size of a record in the last read, to estimate the size of the next read."""
         self._decoded: BatchHeader | None = None
@@ -64,6 +75,14 @@ class ShareReader:
         The size of the read is estimated from the average record size, because the request's byte
         limit is usually far too high: clients that want 500 records allow 50 MiB.
         """
+        read_with = committed, self._replica.compacted_end_offset
+        if (cached := self._cache.get(self._key)) is not None:
+            head = cached.header
+            if read_with != self._read_with or not head.base_offset <= offset <= head.last_offset:
+                self._cache.drop(self._key)
+            elif wanted.at_least_one or head.size <= wanted.max_bytes:
+                return [(head, memoryview(cached.batch), True)]
+        self._read_with = read_with
         size = min(wanted.max_bytes, 2 * wanted.records * self._record_bytes)
         with self._replica.nowait():
             data = self._replica.read(offset, size, end, at_least_one=wanted.at_least_one)
@@ -106,6 +125,29 @@ class ShareReader:
                 return ShareRead(offset, last + 1, spans, gaps)
         return ShareRead(offset, batches[-1][0].next_offset, spans, gaps)
 
+    def records_of(self, batches: Sequence[Batch], acquired: Sequence[Acquired]) -> bytes:
+        """Return the batches for a ShareFetch response: those with acquired records. Of a large one
+        that mostly has other records, only the acquired ones are sent."""
+        parts: list[Buffer] = []
+        for head, data, _ in batches:
+            if ranges := _ranges_in(head, acquired):
+                count = sum([last + 1 - first for first, last in ranges])
+                is_wasteful = head.size >= CUT_BYTES_MIN and 2 * count <= head.records_count
+                decoded = self._decode(head, data) if is_wasteful else None
+                parts.append(data if decoded is None else decoded.cut(ranges))
+        return b"".join(parts)
+
+    def _decode(self, head: BatchHeader, batch: memoryview) -> DecodedBatch | None:
+        """Return the decoded batch, or None if that would block the event loop for too long."""
+        decoded = self._cache.get(self._key)
+        if decoded is None or decoded.header != head:
+            if head.records_count > RECORDS_MAX or self._decoded_bytes >= DECODED_BYTES:
+                return None
+            decoded = DecodedBatch(head, batch)
+            self._decoded_bytes += decoded.decoded_bytes
+            self._cache.put(self._key, decoded)
+        return decoded
+
     def _offsets_of(self, head: BatchHeader, batch: memoryview) -> Sequence[int]:
         if head != self._decoded:
             self._decoded, self._offsets = head, range(head.base_offset, head.next_offset)
@@ -141,14 +183,11 @@ def _gaps(first: int, last: int, offsets: Sequence[int]) -> Iterator[tuple[int, 
         first = offset + 1
 
 
-def with_records(batches: Sequence[Batch], acquired: Sequence[Acquired]) -> bytes:
-    """Return the concatenated bytes of those `batches` that go into a ShareFetch response: from the
-    batch with the member's first acquired record to the batch with its last."""
-    first, last = acquired[0].first, acquired[-1].last
-    return b"".join(
-        [
-            data
-            for head, data, _ in batches
-            if head.last_offset >= first and head.base_offset <= last
-        ]
-    )
+def _ranges_in(head: BatchHeader, acquired: Sequence[Acquired]) -> list[tuple[int, int]]:
+    """Return the parts of the ascending ranges `acquired` that lie in a batch."""
+    low = bisect_left(acquired, head.base_offset, key=lambda each: each.last)
+    high = bisect_left(acquired, head.next_offset, key=lambda each: each.first)
+    return [
+        (max(each.first, head.base_offset), min(each.last, head.last_offset))
+        for each in acquired[low:high]
+    ]
