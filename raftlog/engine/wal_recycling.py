@@ -16,6 +16,9 @@ Each log gets one checkpoint per sweep, so the further the disk is behind, the m
 While the write-ahead log is short and the disk has space, a sweep is postponed: a little, so that
 the replicas of a group do not sync at the same moment, and longer if it has many logs. After a
 start, their syncs would also compete with the elections for the disk and the interpreter.
+
+An *erasure* gets all present entries off the write-ahead log's files. It overwrites the spares,
+moves on to one of them, and lets a sweep recycle and overwrite all older segments.
 """
 
 from collections import deque
@@ -66,6 +69,10 @@ NO_SPACE_US = 1_000_000
 """If a segment of the write-ahead log cannot be recycled yet, recycling is retried later: after
 `NO_SPACE_US` if the disk is full, and after `PAUSED_US` if a Raft group's log files are being
 truncated or replaced."""
+ERASURE_DELAY_US = 5_000_000
+ERASURE_INTERVAL_US = 60_000_000
+"""An erasure writes every file of the write-ahead log. So it waits a little for further requests,
+and two begin at least this far apart."""
 
 
 @dataclass(slots=True)
@@ -117,6 +124,33 @@ class WalRecycler:
         self._timer: Timer | None = None
         self._sweep: _Sweep | None = None
         self._spares = 0
+        self._is_erasing = self._is_erasure_wanted = False
+        self._erasure_us = 0
+        """The next erasure does not begin before this time."""
+        if wal.was_erasing:
+            self.erase()
+
+    def erase(self) -> None:
+        """Begin an erasure within `ERASURE_INTERVAL_US`, or after the next start."""
+        if self._is_erasure_wanted or self._is_stopped:
+            return
+        self._is_erasure_wanted = True
+        self._erasure_us = max(self._erasure_us, self._reactor.now_us() + ERASURE_DELAY_US)
+        self._mark_erasure(is_due=True)
+        self._reactor.call_at(self._erasure_us, partial(self._after_durable, self._work))
+
+    def _mark_erasure(self, *, is_due: bool) -> None:
+        self._reactor.offload(self._wal.mark_erasure_job(is_due), _raise_if_failed, background=True)
+
+    def _begin_erasure(self) -> None:
+        self._is_erasing, self._is_erasure_wanted = True, False
+        self._erasure_us = self._reactor.now_us() + ERASURE_INTERVAL_US
+        self._wal.begin_erasure()
+        self._tend_files(self._leave_erased_segment, allocate=True)
+
+    def _leave_erased_segment(self) -> None:
+        self._wal.leave_erased_segment()
+        self._after_durable(self._work)
 
     def check(self) -> None:
         """Start recycling old segments if the write-ahead log was just opened, or has moved to a
@@ -162,6 +196,13 @@ class WalRecycler:
         if self.is_busy or self._is_stopped:
             return
         wal, now_us = self._wal, self._reactor.now_us()
+        if self._is_erasure_wanted and now_us >= self._erasure_us:
+            self._begin_erasure()
+            return
+        if self._is_erasing and not wal.is_erasing:
+            self._is_erasing = False
+            if not self._is_erasure_wanted:
+                self._mark_erasure(is_due=False)
         segments = wal.surplus_parts()
         is_starting, self._is_starting = self._is_starting, False
         if not segments:
@@ -201,8 +242,7 @@ class WalRecycler:
         self._tending_us = self._reactor.now_us()
 
         def done(error: BaseException | None) -> None:
-            if error is not None:
-                raise error
+            _raise_if_failed(error)
             self.is_busy = was_busy
             if not self._is_stopped:
                 then()
@@ -281,3 +321,8 @@ class WalRecycler:
         self._sweep_us = self._reactor.now_us() - sweep.began_us
         self.is_busy, self._sweep = False, None
         self._work()
+
+
+def _raise_if_failed(error: BaseException | None) -> None:
+    if error is not None:
+        raise error

@@ -50,6 +50,7 @@ The modules:
 - `references` handles entries whose payload is only in a file of their group.
 - `segment_contents` decides when a segment can be recycled, `spare_files` reuses its file, and
   `closed_file` saves the descriptors of old segments.
+- `erasure_marker` remembers across a restart that old entries have to be overwritten.
 - `kept_entries` saves the entries of offline groups, and `offline_reasons` reads why they are
   offline.
 """

@@ -8,6 +8,9 @@ never leaves a gap in the log.
 A spare's header states its size and is written after the content and the size were synced. So a
 file with such a header is fully allocated, even if the process was interrupted. On a
 copy-on-write file system (ZFS, btrfs, APFS) that reserves nothing: each write takes new blocks.
+
+A recycled segment keeps its old bytes until later writes replace them. Only an *erasure* overwrites
+them with zeros. That follows the spare's header, because recovery refuses a zeroed segment.
 """
 
 import errno
@@ -44,6 +47,10 @@ class Spares:
         self._ready: deque[tuple[str, File]] = deque()
         self._retired: deque[tuple[int, WalSegment]] = deque()
         self._surplus: list[tuple[str, File]] = []
+        self._unerased: list[tuple[str, File]] = []
+        """Spares that may be used again once they are overwritten."""
+        self.erased_through = 0
+        """The segments up to this sequence number are overwritten when they are recycled."""
         self._busy = False
         self.next_number = 1
         self.failed = ""
@@ -63,7 +70,20 @@ class Spares:
         """The disk space of the WAL files that are no longer needed, but not yet reused or removed:
         old segments, and surplus preallocated files."""
         retired = sum(segment.capacity for _, segment in self._retired.copy())
-        return retired + len(self._surplus) * self._segment_bytes
+        return retired + (len(self._surplus) + len(self._unerased)) * self._segment_bytes
+
+    @property
+    def is_erasing(self) -> bool:
+        """Whether a spare or a retired segment still has to be overwritten."""
+        oldest = self._retired[0][1].sequence if self._retired else self.erased_through + 1
+        return bool(self._unerased) or oldest <= self.erased_through
+
+    def erase(self, sequence: int) -> None:
+        """Have the next jobs overwrite all spares, and the segments up to `sequence` once they are
+        retired. No job may be running."""
+        self.erased_through = sequence
+        self._unerased += self._ready
+        self._ready.clear()
 
     def confirm(self, spares: Iterable[tuple[str, int]]) -> None:
         """Write and sync the header of each preallocated WAL file again. `spares` lists them as
@@ -136,7 +156,7 @@ class Spares:
         lacking = self.wanted - len(self._ready) if allocate else 0
         if self.failed and usable_bytes(self._fs, self._directory) < 2 * self._segment_bytes:
             lacking = 0
-        if not released and not surplus and lacking <= 0:
+        if not released and not surplus and not self._unerased and lacking <= 0:
             return None
         names = [self.new_name() for _ in range(lacking)]
         self._busy = True
@@ -147,6 +167,9 @@ class Spares:
                     name, file = surplus.pop()
                     file.close()
                     self._fs.unlink(f"{self._directory}/{name}")
+                while self._unerased:
+                    self._erase(*self._unerased[-1])
+                    self._unerased.pop()
                 for segment in released:
                     self._release(segment, keep)
                     self._retired.popleft()
@@ -169,11 +192,29 @@ class Spares:
                 self.failed = str(error)
             else:
                 self._seal(segment.file)
-                self._ready.append((segment.name, segment.file))
+                if segment.sequence <= self.erased_through:
+                    self._erase(segment.name, segment.file)
+                else:
+                    self._ready.append((segment.name, segment.file))
                 return
         segment.file.close()
         self._fs.unlink(f"{self._directory}/{segment.name}")
         self._fs.sync_directory(self._directory)
+
+    def _erase(self, name: str, file: File) -> None:
+        """Overwrite a spare behind its header, or remove it if the disk has no space for that."""
+        try:
+            self._write_zeros(file, SEGMENT_HEADER_BYTES)
+        except OSError as error:
+            if error.errno not in NO_SPACE:
+                raise
+            self.failed = str(error)
+            file.close()
+            self._fs.unlink(f"{self._directory}/{name}")
+            self._fs.sync_directory(self._directory)
+        else:
+            file.sync()
+            self._ready.append((name, file))
 
     def _allocate(self, name: str) -> None:
         path = f"{self._directory}/{name}"
@@ -213,17 +254,21 @@ class Spares:
             and usable_bytes(self._fs, self._directory) < 2 * self._segment_bytes - start
         ):
             raise OSError(errno.ENOSPC, "the remaining disk space is reserved for the next restart")
+        self._write_zeros(file, start)
+
+    def _write_zeros(self, file: File, start: int) -> None:
         for at in range(start, self._segment_bytes, len(ZEROS)):
             file.pwrite([memoryview(ZEROS)[: self._segment_bytes - at]], at)
 
     def close(self) -> None:
         """Close the preallocated files and the old segments. The next start finds the old segments
         that were not yet reused or removed."""
-        for _, file in (*self._ready, *self._surplus):
+        for _, file in (*self._ready, *self._surplus, *self._unerased):
             file.close()
         for _, segment in self._retired:
             segment.file.close()
         self._ready.clear()
+        self._unerased.clear()
         self._retired.clear()
 
 

@@ -87,8 +87,10 @@ class _JobInput(NamedTuple):
 class CompactedPartition:
     """What this broker knows about the compaction of one of its replicas."""
 
-    def __init__(self, replica: PartitionReplica) -> None:
+    def __init__(self, replica: PartitionReplica, erase_wal: Callable[[], None]) -> None:
+        """`erase_wal` is called when an operator's request may have removed records."""
         self.replica = replica
+        self._erase_wal = erase_wal
         self.found = replica.compactable(_ANY_TIME)
         """What could be compacted when the replica was last examined."""
         self.is_due = False
@@ -164,6 +166,7 @@ class CompactedPartition:
         has_work = found.dirty_bytes or (found.clean_bytes and not self._is_rewritten)
         if self._wanted_end <= log.log_start_offset or (found.is_blocked and not has_work):
             self.completed_ms = self._wanted_ms
+            self._erase_wal()
         elif is_complete or found.is_blocked:
             self.is_due = True
 
@@ -198,6 +201,8 @@ class CompactedPartition:
         """Record that the replica now uses the files which `job` has written."""
         self.failure, self._is_rewritten = "", True
         self.found = self.replica.compactable(_ANY_TIME)
+        if self._wanted_ms > self.completed_ms:
+            self._erase_wal()
         if job.sources[-1].end >= self._wanted_end:
             self.completed_ms = self._wanted_ms
 
@@ -281,7 +286,7 @@ class Compactions:
     def _look_at(self, replica: PartitionReplica, now_ms: int) -> None:
         each = self.partitions.get(replica.group)
         if each is None or each.replica is not replica:
-            each = CompactedPartition(replica)
+            each = CompactedPartition(replica, self._manager.erase_wal)
         each.look(now_ms, may_roll=self._may_roll(replica))
         self._seen[replica.group] = each
 

@@ -302,6 +302,10 @@ class ReplicaManager:
             message, size, is_new=is_new, is_internal=is_internal, has_dead_letters=has_dead_letters
         )
 
+    def erase_wal(self) -> None:
+        """Soon overwrite the copies of all present records in the write-ahead log."""
+        self._engine.erase_wal()
+
     def checkpoint(self, replica: PartitionReplica) -> None:
         """Sync a replica's files soon."""
         self._engine.checkpoint(replica.group_handle)
@@ -490,8 +494,11 @@ class ReplicaManager:
     def delete_later(self, group: int, path: str) -> None:
         """Delete a replica's directory in the background, once its group's removal is durable.
 
-        If the files went first, a crash would leave a known group without its files.
+        If the files went first, a crash would leave a known group without its files. The
+        write-ahead log is erased also if the replica has only moved away: this broker would take no
+        part in a later deletion or compaction.
         """
+        self.erase_wal()
         self._removing[group] += 1
         done = partial(self._removed, group)
         self._engine.after_durable(partial(self.remover.add_directory, path, done))

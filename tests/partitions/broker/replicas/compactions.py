@@ -58,7 +58,8 @@ class FakeReplica:
             log_start_offset=0,
             roll=self.roll,
             aborted_between=lambda low, high, count_max: (),
-            config=SimpleNamespace(segment_ms=HOUR_MS),
+            config=SimpleNamespace(segment_ms=HOUR_MS, retention_ms=-1),
+            files_between=lambda low, high: [],
             roll_after=lambda age_ms, now_ms: None,
         )
         self.newest_ms: list[int] = []
@@ -92,6 +93,7 @@ class Rig:
             tuple[CompactionJob, Callable[[CompactionResult | CompactionFailure], None]]
         ] = []
         self.removed: list[FakeReplica] = []
+        self.erasures = 0
         self.may_compact = True
         self.disk = SimpleNamespace(is_tight=False, has_space_to_roll=lambda: True)
         self.is_steady = lambda replica: True
@@ -109,6 +111,10 @@ class Rig:
 
     def checkpoint(self, replica: FakeReplica) -> None:
         """As the replica manager's."""
+
+    def erase_wal(self) -> None:
+        """As the replica manager's."""
+        self.erasures += 1
 
     def remove_again(self, replica: FakeReplica) -> None:
         """As the replica manager's."""

@@ -118,6 +118,17 @@ def test_a_request_rewrites_compacted_files_once_if_there_is_nothing_new(is_bloc
     assert (state.completed_ms, rig.at_work) == (now_ms, [])
 
 
+def test_a_request_erases_the_wal_even_if_nothing_is_left_to_compact() -> None:
+    rig = Rig(0)
+    replica = rig.replicas[0]
+    assert rig.erasures == 0
+    replica.log.log_start_offset = replica.log.end
+    replica.config = config(compaction_requested_ms=str(rig.reactor.wall_ms()))
+    for _ in range(2):
+        rig.compactions.check()
+        assert (rig.erasures, rig.at_work) == (1, [])
+
+
 def test_without_a_lag_no_timestamp_is_too_young() -> None:
     assert Rig(10).replicas[0].newest_ms[-1] == 2**63 - 1
 
