@@ -92,6 +92,13 @@ def test_no_timeout_ends_while_records_arrive(kafka, consume, limit):
     assert consume("-e", limit).out == "0 1 "
 
 
+@pytest.mark.parametrize("limit", ["--timeout=1", "--timeout-ms=1000"])
+def test_the_pause_of_a_quota_is_no_silence(kafka, consume, limit):
+    kafka.end, kafka.throttles_ms = 2, [1500]
+    result = consume("-e", limit)
+    assert (result.code, result.out) == (ExitCode.OK, "0 1 ") and len(kafka.fetched) == 2
+
+
 @pytest.mark.parametrize(("words", "code"), [([], ExitCode.OK), (["-e"], ExitCode.DIFFERS)])
 def test_going_idle_before_the_end_is_no_success(kafka, consume, words, code):
     before_fetch(kafka, 1, records=lambda offset: b"")

@@ -33,6 +33,7 @@ from tests.interop import (
     moving,
     moving_streams,
     pythons,
+    reader,
     registry,
     spring,
     tables,
@@ -255,6 +256,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
         if java and given.only in administration.NAME
         else (),
         tables.NAME: tables.run() if java and given.only in tables.NAME else (),
+        reader.NAME: reader.run(systems) if given.only in reader.NAME else (),
         "old clients": old_rows.run(given.only, clients, systems),
         "codecs": broker_batches.run(given.only, clients),
         "shapes": shapes.run(readers),

@@ -24,7 +24,8 @@ Modules:
 - `batches` sends many entries in few requests.
 - Operations are in `acls`, `cluster`, `compaction`, `configs`, `delays`, `groups`, `imports`,
   `offsets`, `pending_operations`, `records`, `tiering`, `topics`, `transactions` and `users`.
-- `reader` reads ranges of offsets, without a group. `ranges` defines ranges of times.
+- `reader` reads ranges of offsets, without a group, with `fetch_sessions` and `quota_pauses`.
+  `ranges` defines ranges of times.
 - `read_ends` decides how long a read of committed records waits for open transactions.
 - `coordinators` tells whether a list of groups or transactional ids can be complete,
   `visibility` whether ACLs hide something from a list, and `authorized` what they allow.

@@ -20,6 +20,7 @@ FETCH_BYTES: Final = 256 * 1024
 _PRODUCE_VERSIONS: Final = range(3, 13)
 """The versions that identify a topic by name rather than by id."""
 _FETCH_VERSIONS: Final = range(4, 14)
+_FETCH_BY_NAME_VERSIONS: Final = range(4, 13)
 
 FetchedBatch = tuple[BatchHeader, memoryview, bool]
 """A batch's header and bytes, and whether consumers get its records, as `with_visibility` says."""
@@ -148,7 +149,25 @@ async def fetch_from(
     asked: Mapping[TopicPartition, wire.fetch.FetchPartition],
     topic_ids: Mapping[str, bytes],
 ) -> dict[TopicPartition, wire.fetch.PartitionData | ClientError]:
-    """Put the partitions `asked` into `request`, and send it once."""
+    """Put the partitions `asked` into `request`, send it once, and return their results."""
+    response = await send_fetch(client, broker, request, asked, topic_ids)
+    # A client that is over its quota gets no partitions.
+    if not any(topic.partitions for topic in response.responses):
+        raise ClientError.of(ErrorCode.THROTTLING_QUOTA_EXCEEDED, api=request.API_KEY)
+    return parts_of(response, {topic.topic_id: topic.topic for topic in request.topics})
+
+
+async def send_fetch(
+    client: Client,
+    broker: Destination,
+    request: wire.fetch.FetchRequest,
+    asked: Mapping[TopicPartition, wire.fetch.FetchPartition],
+    topic_ids: Mapping[str, bytes],
+    *,
+    by_name: bool = False,
+) -> wire.fetch.FetchResponse:
+    """Put the partitions `asked` into `request`, and send it once. Raises the error of the whole
+    response. Topics go `by_name` also if one of them has no id, as before Kafka 2.8."""
     request.topics = [
         wire.fetch.FetchTopic(
             topic=name,
@@ -157,17 +176,23 @@ async def fetch_from(
         )
         for name, numbers in by_topic(asked).items()
     ]
-    wait_s = request.max_wait / 1000
-    response = await client.send(broker, request, version=_FETCH_VERSIONS, wait_s=wait_s)
-    # A client that is over its quota gets no partitions.
-    if response.error_code or not any(topic.partitions for topic in response.responses):
-        code = response.error_code or ErrorCode.THROTTLING_QUOTA_EXCEEDED
-        raise ClientError.of(code, api=request.API_KEY)
-    names = {topic.topic_id: topic.topic for topic in request.topics}
+    by_name = by_name or not all(any(topic.topic_id) for topic in request.topics)
+    versions = _FETCH_BY_NAME_VERSIONS if by_name else _FETCH_VERSIONS
+    response = await client.send(broker, request, version=versions, wait_s=request.max_wait / 1000)
+    if response.error_code:
+        raise ClientError.of(response.error_code, api=request.API_KEY)
+    return response
+
+
+def parts_of(
+    response: wire.fetch.FetchResponse, names: Mapping[bytes, str]
+) -> dict[TopicPartition, wire.fetch.PartitionData | ClientError]:
+    """Return the result of each partition in a response. `names` has the topics by their ids."""
     return {
-        TopicPartition(topic.topic or names[topic.topic_id], part.partition_index): (
-            ClientError.of(part.error_code, api=request.API_KEY) if part.error_code else part
+        TopicPartition(name, part.partition_index): (
+            ClientError.of(part.error_code, api=wire.ApiKey.FETCH) if part.error_code else part
         )
         for topic in response.responses
+        if (name := topic.topic or names.get(topic.topic_id))
         for part in topic.partitions
     }

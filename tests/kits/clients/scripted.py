@@ -19,6 +19,9 @@ class ScriptedKafka(Sockets):
         self.epoch, self.first_epochs_end, self.topic_id = 1, end, b"1" * 16
         self.errors, self.fetched = [], []
         self.is_receiving, self.is_down, self.waits_ms = False, False, []
+        self.leader, self.throttles_ms, self.versions = LEADER, [], []
+        self.unreachable, self.stale, self.unlisted = set(), set(), set()
+        """A stale broker has no records, and no error either."""
 
     def client(self):
         return Client(self, [LEADER], timeout_s=5)
@@ -40,7 +43,11 @@ class ScriptedKafka(Sockets):
         self.fetched.append(address)
         self.waits_ms.append(request.max_wait)
         asked, part = request.topics[0].partitions[0], wire.fetch.PartitionData()
-        if self.errors:
+        if self.throttles_ms:
+            return wire.fetch.FetchResponse(throttle_time=self.throttles_ms.pop())
+        if address in self.stale:
+            part.records = b""
+        elif self.errors:
             part.error_code = self.errors.pop()
         elif asked.current_leader_epoch != self.epoch:
             part.error_code = ErrorCode.FENCED_LEADER_EPOCH
@@ -59,11 +66,12 @@ class ScriptedKafka(Sockets):
 
     def metadata(self, address, request):
         schema = wire.metadata
-        part = schema.MetadataResponsePartition(leader_id=LEADER.port, leader_epoch=self.epoch)
+        part = schema.MetadataResponsePartition(leader_id=self.leader.port, leader_epoch=self.epoch)
         topic = schema.MetadataResponseTopic(name="t", topic_id=self.topic_id, partitions=[part])
         brokers = [
             schema.MetadataResponseBroker(node_id=port, host=host, port=port)
             for host, port in (LEADER, FOLLOWER)
+            if (host, port) not in self.unlisted
         ]
         return schema.MetadataResponse(brokers=brokers, topics=[topic])
 
@@ -93,6 +101,8 @@ class ScriptedConnection:
     def close(self): ...
 
     async def request(self, request, version, timeout_s, alone=False):
-        if self._kafka.is_down:
+        if request.API_KEY is wire.ApiKey.FETCH:
+            self._kafka.versions.append(version)
+        if self._kafka.is_down or self._address in self._kafka.unreachable:
             raise ConnectionResetError
         return getattr(self._kafka, request.API_KEY.name.lower())(self._address, request)

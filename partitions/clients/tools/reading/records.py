@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from metadata.input.partition_names import some_of
 from partitions.clients.kafka import Client, ClientError, TopicPartition
+from partitions.clients.kafka.quota_pauses import QuotaPauses
 from partitions.clients.kafka.ranges import ANY_TIME, ENDLESS, TimeRange
 from partitions.clients.kafka.reader import (
     FetchedOffsets,
@@ -71,6 +72,8 @@ class RecordReader:
         self.on_step: Callable[[], object] = lambda: None
         """This is called several times a second while a read waits, and may raise to stop it."""
         self.on_cluster_lost: Callable[[], object] = lambda: None
+        self._pauses = QuotaPauses()
+        self._has_told_of_quota = False
 
     def read(
         self,
@@ -82,7 +85,8 @@ class RecordReader:
         """Yield the records in `ranges` and `times`, and the offsets that the logs lack.
 
         A read stops if no position has moved for `idle_s`. One with an end fails then, or after the
-        client's timeout. Neither counts the caller's own time, or ends while records are arriving.
+        client's timeout. Neither counts the caller's own time or a quota's pauses, or ends while
+        records are arriving.
         """
         if times.is_bounded:
             needed = needed._replace(timestamps=True)
@@ -98,7 +102,7 @@ class RecordReader:
     def _fetch(
         self, ranges: Mapping[TopicPartition, range], idle_s: float | None
     ) -> Iterator[FetchedOffsets | LostOffsets]:
-        reader = RangeReader(self.client, ranges, self.settings.fetch)
+        reader = RangeReader(self.client, ranges, self.settings.fetch, self._pauses)
         ends = any(offsets.stop < ENDLESS for offsets in ranges.values())
         outcomes: SimpleQueue[Future[RequestOutcome]] = SimpleQueue()
 
@@ -106,27 +110,27 @@ class RecordReader:
             for request in reader.requests():
                 started(partial(complete, request)).add_done_callback(outcomes.put)
 
-        heard_s, has_outcome, has_told = time.monotonic(), False, False
+        heard_s, has_told = self._unpaused_s(), False
         send()
         while not reader.is_done:
             try:
-                outcome = outcomes.get(timeout=STEP_S).result()
-                has_outcome |= bool(outcome.parts or outcome.errors)
-                found = reader.take(outcome)
+                found = reader.take(outcomes.get(timeout=STEP_S).result())
             except Empty:
                 found = []
             send()
             yield from found
             self.on_step()
             if found:
-                heard_s, has_told = time.monotonic(), False
+                self._pauses.renew()
+                heard_s, has_told = self._unpaused_s(), False
             if found or not outcomes.empty() or self.client.is_receiving_records:
                 continue
-            silent_s = time.monotonic() - heard_s
+            self._tell_of_quota()
+            silent_s = self._unpaused_s() - heard_s
             is_lost = any(error.causes for error in reader.errors.values())
             if is_lost:
                 self.on_cluster_lost()
-            if idle_s is not None and silent_s > idle_s and has_outcome:
+            if idle_s is not None and silent_s > idle_s and reader.has_outcome:
                 if ends:
                     raise Differs(_stalled(reader, idle_s), "allow more time with --timeout-ms")
                 return
@@ -137,6 +141,16 @@ class RecordReader:
             if is_stuck and silent_s > SILENT_S and not (has_told or is_lost):
                 has_told = True
                 note(f"quorate: waiting for the records of {_behind(reader)}")
+
+    def _unpaused_s(self) -> float:
+        """Return the time on a clock that stands still during the pauses of a quota."""
+        return time.monotonic() - self._pauses.passed_s(self.client.network.now_s())
+
+    def _tell_of_quota(self) -> None:
+        left_s = self._pauses.left_s(self.client.network.now_s())
+        if left_s > SILENT_S and not self._has_told_of_quota:
+            self._has_told_of_quota = True
+            note(f"quorate: a quota slows this read down; it goes on in {left_s:.0f} s")
 
     def _unpack(
         self, found: FetchedOffsets, needed: NeededFields, times: range

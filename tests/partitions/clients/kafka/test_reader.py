@@ -4,8 +4,10 @@ import pytest
 
 from partitions.clients.kafka import TopicPartition
 from partitions.clients.kafka.offsets import EARLIEST, LATEST
+from partitions.clients.kafka.quota_pauses import PAUSES_MAX_S, QuotaPauses
 from partitions.clients.kafka.ranges import ENDLESS
 from partitions.clients.kafka.reader import (
+    WITHOUT_RACK_S,
     FetchOptions,
     LostOffsets,
     RangeReader,
@@ -23,13 +25,15 @@ def kafka():
     return ScriptedKafka(10)
 
 
-def step(kafka, reader):
+def step(kafka, reader, rounds=10):
     """Return the offsets of the next result, or what was lost."""
-    for _ in range(10):
+    results = []
+    for _ in range(rounds):
         kafka.clock_s += 2
-        for request in reader.requests():
-            for found in reader.take(run(request)):
-                return found if isinstance(found, LostOffsets) else found.offsets
+        for outcome in list(map(run, reader.requests())):
+            results += reader.take(outcome)
+        if results:
+            return results[0] if isinstance(results[0], LostOffsets) else results[0].offsets
     return None
 
 
@@ -69,6 +73,50 @@ def test_a_rack_reads_from_a_follower_until_that_fails(kafka):
     kafka.errors = [ErrorCode.OFFSET_OUT_OF_RANGE]
     assert step(kafka, reader) == range(2, 4)
     assert kafka.fetched == [LEADER, FOLLOWER, FOLLOWER, LEADER, FOLLOWER]
+
+
+def test_a_follower_that_the_metadata_lacks_is_looked_up(kafka):
+    reader, kafka.unlisted = reader_of(kafka, range(ENDLESS), rack="near"), {FOLLOWER}
+    assert step(kafka, reader, 4) is None and "broker 2" in str(reader.errors[AT])
+    kafka.unlisted = set()
+    assert step(kafka, reader, 5) == range(2)
+
+
+def test_the_leader_is_read_while_it_names_an_unreachable_follower(kafka):
+    reader, kafka.unreachable = reader_of(kafka, rack="near"), {FOLLOWER}
+    assert step(kafka, reader) == range(2)
+    kafka.clock_s, kafka.unreachable = kafka.clock_s + WITHOUT_RACK_S, set()
+    assert step(kafka, reader) == range(2, 4) and kafka.fetched[-1] == FOLLOWER
+
+
+@pytest.mark.parametrize(("stop", "rounds"), [(10, 4), (ENDLESS, 20)])
+def test_a_leader_that_is_cut_off_and_reports_no_error_is_left(kafka, stop, rounds):
+    reader = reader_of(kafka, range(stop))
+    assert step(kafka, reader) == range(2)
+    kafka.stale, kafka.leader, kafka.epoch = {LEADER}, FOLLOWER, 2
+    assert step(kafka, reader, rounds) == range(2, 4)
+
+
+def test_a_topic_without_an_id_is_fetched_by_name_also_after_it_gets_one(kafka):
+    reader, kafka.topic_id = reader_of(kafka), bytes(16)
+    assert step(kafka, reader) == range(2)
+    kafka.topic_id, kafka.errors = b"1" * 16, [ErrorCode.NOT_LEADER_OR_FOLLOWER]
+    assert step(kafka, reader) == range(2, 4) and set(kafka.versions) == {12}
+
+
+def test_an_unknown_error_is_retried(kafka):
+    reader, kafka.errors = reader_of(kafka), [ErrorCode.UNKNOWN_SERVER_ERROR]
+    assert step(kafka, reader) == range(2)
+
+
+def test_pauses_count_once_and_not_for_ever():
+    pauses = QuotaPauses()
+    pauses.add(LEADER, 10, 4000)
+    pauses.add(FOLLOWER, 12, 4000)
+    assert [pauses.passed_s(now_s) for now_s in (12, 15, 99)] == [2, 5, 6]
+    for began_s in (100, 10_000):
+        pauses.add(LEADER, began_s, 2**31 - 1)
+    assert pauses.passed_s(1e9) == PAUSES_MAX_S
 
 
 def test_a_long_poll_goes_on_where_it_was_when_the_cluster_is_back(kafka):
