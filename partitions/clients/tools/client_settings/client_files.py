@@ -44,12 +44,17 @@ _OF_RPK: Final = {
 }
 """quorate's equivalents of the names that Redpanda's rpk accepts after `-X`. They are refused with
 a hint, rather than ignored: if `brokers` were ignored, a command would go to another cluster."""
-_OF_COMMANDS: Final = ("enable.auto.commit", "transactional.id", "enable.partition.eof")
+_OF_COMMANDS: Final = (
+    "enable.auto.commit",
+    "transactional.id",
+    "group.instance.id",
+    "enable.partition.eof",
+)
 """Commands ignore these settings in a client's properties file, which may be shared with an
 application.
 
 With the application's values, a command would commit the application's offsets, fence its
-transactional producer, or never see the end of a partition.
+transactional producer or its member of a group, or never see the end of a partition.
 """
 _PASSWORDS: Final = (
     "sasl.password",
@@ -144,8 +149,8 @@ def translated(given: Sequence[Property], origin: str, *, typed: bool = False) -
     Raises InvalidFile.
 
     `typed` means that the settings were given with `-X`, and not in a file. Unknown names are then
-    passed on for the client to refuse, instead of being ignored. A setting that is not from a file
-    has the line number 0.
+    passed on for the client to refuse, instead of being ignored, and so are numbers beyond its
+    ranges. A setting that is not from a file has the line number 0.
     """
     found: dict[str, str] = {}
     ignored = []
@@ -161,8 +166,11 @@ def translated(given: Sequence[Property], origin: str, *, typed: bool = False) -
             found = _with_login(found, value, origin, line)
         elif java_clients.is_without_effect(name, value) or (name in _OF_COMMANDS and not typed):
             ignored.append(name)
+        elif name == java_clients.REQUEST_BYTES:
+            found.setdefault("message.max.bytes", java_clients.nearest_value(name, value))
         elif name in GUARDED or is_known(name):
-            found[name] = java_clients.value_of(name, value)
+            accepted = value if typed else java_clients.nearest_value(name, value)
+            found[name] = java_clients.value_of(name, accepted)
         elif near := (typed and _OF_RPK.get(name)) or _near(
             name[:_NAME_CHARACTERS_MAX], value, names
         ):

@@ -36,6 +36,40 @@ _MECHANISMS: Final = {
     "OAuthBearerLoginModule": "OAUTHBEARER",
 }
 _EXTENSION: Final = "extension_"
+REQUEST_BYTES: Final = "max.request.size"
+"""It becomes `message.max.bytes`, unless that is given too."""
+_STRATEGY: Final = "partition.assignment.strategy"
+_COOPERATIVE: Final = "cooperative-sticky"
+_ASSIGNORS: Final = {
+    "org.apache.kafka.clients.consumer.RangeAssignor": "range",
+    "org.apache.kafka.clients.consumer.RoundRobinAssignor": "roundrobin",
+    "org.apache.kafka.clients.consumer.CooperativeStickyAssignor": _COOPERATIVE,
+}
+_INT_MAX: Final = 2**31 - 1
+_HOUR_MS, _DAY_MS = 3_600_000, 86_400_000
+RANGES: Final = {
+    "auto.commit.interval.ms": (0, _DAY_MS),
+    "batch.size": (1, _INT_MAX),
+    "connections.max.idle.ms": (0, _INT_MAX),
+    "fetch.max.bytes": (0, 2_147_483_135),
+    "heartbeat.interval.ms": (1, _HOUR_MS),
+    "linger.ms": (0, 900_000),
+    "max.in.flight.requests.per.connection": (1, 1_000_000),
+    "max.partition.fetch.bytes": (1, 1_000_000_000),
+    "max.poll.interval.ms": (1, _DAY_MS),
+    REQUEST_BYTES: (1_000_000, 1_000_000_000),  # It never lowers the command's limit.
+    "metadata.max.age.ms": (1, _DAY_MS),
+    "metadata.recovery.rebootstrap.trigger.ms": (0, _INT_MAX),
+    "reconnect.backoff.max.ms": (0, _HOUR_MS),
+    "reconnect.backoff.ms": (0, _HOUR_MS),
+    "request.timeout.ms": (1, 900_000),
+    "retry.backoff.max.ms": (1, 300_000),
+    "retry.backoff.ms": (1, 300_000),
+    "session.timeout.ms": (1, _HOUR_MS),
+    "socket.connection.setup.timeout.ms": (1000, _INT_MAX),
+    "transaction.timeout.ms": (1000, _INT_MAX),
+}
+"""librdkafka's ranges, for the settings of which Java's clients accept further values."""
 
 
 def is_without_effect(name: str, value: str) -> bool:
@@ -44,7 +78,7 @@ def is_without_effect(name: str, value: str) -> bool:
     return (
         _WITHOUT_EFFECT.fullmatch(name) is not None
         or (name == "ssl.cipher.suites" and ("_WITH_" in value or value.startswith("TLS_AES")))
-        or (name == "partition.assignment.strategy" and "." in value)
+        or (name == _STRATEGY and "." in value and not _assignors(value))
         or (name == "sasl.kerberos.kinit.cmd" and value.endswith("kinit"))
     )
 
@@ -55,7 +89,24 @@ def value_of(name: str, value: str) -> str:
         return value.lower() or "none"
     if name == "sasl.mechanism":
         return value.upper()
+    if name == _STRATEGY and "." in value:
+        return ",".join(_assignors(value))
     return "error" if (name, value) == ("auto.offset.reset", "none") else value
+
+
+def nearest_value(name: str, value: str) -> str:
+    """Return the value in librdkafka's range that is nearest to a number of Java's range."""
+    if name not in RANGES or not re.fullmatch("-1|[0-9]{1,19}", value.strip()):
+        return value
+    low, high = RANGES[name]
+    return str(min(max(int(value), low), high))
+
+
+def _assignors(classes: str) -> list[str]:
+    """Return librdkafka's names of those assignors that it has. It cannot offer both kinds, and
+    Java's consumer only rebalances cooperatively if all of its assignors do."""
+    known = [_ASSIGNORS[each] for each in map(str.strip, classes.split(",")) if each in _ASSIGNORS]
+    return [each for each in known if each != _COOPERATIVE] or known
 
 
 def login(text: str) -> dict[str, str]:

@@ -191,6 +191,7 @@ def _trusting(given: Mapping[str, str], prefix: str) -> ssl.SSLContext:
     """Create a TLS context that trusts the CAs in `prefix`.pem or `prefix`.location, or else the
     system's."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # An issuing CA needs no root beside it.
     name = f"{prefix}.location"
     if pem := given.get(f"{prefix}.pem"):
         _load(name, pem, context.load_verify_locations)

@@ -26,8 +26,10 @@ from partitions.clients.tools.errors import (
     TimedOut,
     Unreachable,
 )
+from partitions.clients.tools.librdkafka import roles
 from partitions.clients.tools.librdkafka.logins import FailedLogins
 from partitions.clients.tools.librdkafka.token_endpoint import with_system_cas
+from partitions.clients.tools.librdkafka.trust import with_trusted_issuers
 from partitions.clients.tools.notices import note, waiting
 from partitions.clients.tools.target import Target
 from partitions.clients.tools.threads import run_in_background, started
@@ -127,7 +129,11 @@ def settings(target: Target, **more: Any) -> dict[str, Any]:
         **more,
         **{name: _plain(name, text) for name, text in target.client_settings},
     }
-    return with_system_cas(found)
+    return with_system_cas(roles.for_any_client(found))
+
+
+def _without(target: Target, names: frozenset[str]) -> Target:
+    return target.without(*[x for x, _ in target.client_settings if roles.is_among(x, names)])
 
 
 def _plain(name: str, text: str) -> str:
@@ -145,8 +151,10 @@ def producer(target: Target, **more: Any) -> Producer:
     from confluent_kafka import KafkaException, Producer
 
     reach(target)
+    given = roles.for_producer(settings(_without(target, roles.OF_CONSUMERS), **more))
     try:
-        return Producer(settings(target, **more))
+        with with_trusted_issuers(given) as own:
+            return Producer(own)
     except KafkaException as error:
         refuse_settings(error)
 
@@ -180,8 +188,10 @@ def new_consumer(target: Target, **more: Any) -> Consumer:
     from confluent_kafka import Consumer, KafkaException
 
     group = {"group.id": more["group.id"]}  # not the client file's
+    given = roles.for_consumer(settings(_without(target, roles.OF_PRODUCERS), **more) | group)
     try:
-        return Consumer(settings(target, **more) | group)
+        with with_trusted_issuers(given) as own:
+            return Consumer(own)
     except KafkaException as error:
         refuse_settings(error)
 
