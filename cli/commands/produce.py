@@ -341,8 +341,8 @@ def produce(
     continues with the next one. A compacted topic needs keys: a blank line without one is skipped,
     and any other fails alone.
 
-    In a compacted topic, keys follow the partitioner that a sample of its records shows. If none
-    fits, the command fails before it sends a key. Otherwise keys are hashed as in librdkafka, with
+    Keys follow the partitioner that a sample of the topic's records shows. If none fits a compacted
+    topic, the command fails before it sends a key. Otherwise keys are hashed as in librdkafka, with
     CRC-32. To choose, add `-X partitioner=murmur2_random` for Java's clients, Kafka Streams,
     Connect, kafka-python and aiokafka, `fnv1a_random` for Sarama, or `consistent_random` for
     librdkafka.

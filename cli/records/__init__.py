@@ -2,7 +2,7 @@
 
 `parsing` reads lines of text, `json_input` reads one JSON object per line with all fields of a
 record, and `rendering` writes both forms. `decoding` decodes keys and values by their schemas.
-`placement` follows the one of the `partitioners` that has placed a compacted topic's keys.
+`placement` follows the one of the `partitioners` that has placed a topic's keys.
 
 `ranges` finds the offsets that `quorate consume` reads, and `partition_reader` reads them. In a
 consumer group, `group_consuming` runs a `group_reader`, and `group_messages` converts what

@@ -2,7 +2,7 @@
 
 import struct
 import zlib
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
 KeyHash = Callable[[bytes], int]
@@ -61,3 +61,10 @@ def best_fit(keys: Iterable[PlacedKey], count: int) -> Fit:
         for name, key_hash in PARTITIONERS.items()
     ]
     return min(fits, key=lambda fit: fit.missed)
+
+
+def prevailing(keys: Collection[PlacedKey], count: int) -> str:
+    """Return the partitioner that has placed most of these distinct keys, or `DEFAULT` if it misses
+    more than half as many as chance would. So the choice stays the same if none has placed them."""
+    fit = best_fit(keys, count)
+    return fit.name if 2 * fit.missed * count <= len(keys) * (count - 1) else DEFAULT

@@ -1,6 +1,7 @@
-"""Makes `quorate produce` follow the partitioner that a compacted topic's records show.
+"""Makes `quorate produce` follow the partitioner that a topic's records show.
 
-Compaction works within a partition, so a value or tombstone in another one replaces nothing.
+Order only holds within a partition. So does compaction: a value or tombstone in another one
+replaces nothing. Only a compacted topic is therefore refused if its partitioner is unknown.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -10,7 +11,8 @@ from itertools import chain, islice
 from typing import Final
 
 from cli.records.parsing import RecordFields
-from cli.records.partitioners import DEFAULT, PARTITIONERS, PlacedKey, best_fit
+from cli.records.partitioners import DEFAULT, PARTITIONERS, PlacedKey, best_fit, prevailing
+from cli.terminal.output import note
 from metadata.cluster.acls import AclOperation
 from metadata.input.text import hint
 from partitions.clients.kafka import (
@@ -32,6 +34,9 @@ SAMPLE_S: Final = 1.0
 """At the default `--timeout`, a partition that takes longer to respond is left out of the sample,
 if the others have keys."""
 PARTITIONS_MAX: Final = 8
+BRIEF_PARTITIONS_MAX: Final = 4
+BRIEF_BYTES: Final = 32 << 10
+"""Unless a topic is compacted, its sample is one small read at the end of a few partitions."""
 OFFSETS_PER_READ: Final = 200
 KEYS_PER_END: Final = 8
 KEY_BYTES_PER_READ: Final = 32 << 10
@@ -82,11 +87,8 @@ async def _partitioner(client: Client, first_topic: str, count: int) -> str:
     """Return the name of the partitioner to use. A delay topic takes that of its target."""
     topic, may_ask = await follow(client, first_topic)
     if may_ask and not await is_compacted(client, topic):
-        return DEFAULT
-    # A hidden target is not asked for by name, which brokers would log as a denial.
-    permissions = await authorized.on_topics(client, [topic] if topic == first_topic else None)
-    total = len(permissions.described[topic].partitions) if permissions.allows(topic) else 0
-    may_read = permissions.allows(topic, AclOperation.READ)
+        return await _of_ordinary_topic(client, topic, first_topic)
+    total, may_read = await _size_and_permission(client, topic, first_topic)
     if total < 2 or not (may_ask or may_read):
         return DEFAULT
     if may_ask and topic != first_topic and total != count:
@@ -96,9 +98,9 @@ async def _partitioner(client: Client, first_topic: str, count: int) -> str:
             f"run {hint('quorate topic add-partitions', topic, options=f'--total {total}')}",
         )
     sample = await _sample(client, KeySample(topic, total, may_read))
-    fit = best_fit(sample.keys, total)
     if not may_ask:  # The topic may be compacted, but an ordinary one must not be refused.
-        return DEFAULT if fit.missed else fit.name
+        return prevailing(sample.keys, total)
+    fit = best_fit(sample.keys, total)
     if sample.errors and not sample.keys:
         cause = connecting.failure(sample.errors[0], f"reading the keys of {topic}")
         raise type(cause)(cause.reason, _NAME_ONE)
@@ -113,6 +115,35 @@ async def _partitioner(client: Client, first_topic: str, count: int) -> str:
             _NAME_ONE,
         )
     return fit.name
+
+
+async def _of_ordinary_topic(client: Client, topic: str, first_topic: str) -> str:
+    """Return the partitioner of the newest keys. Nothing that fails here stops the command."""
+    client.retry, client.timeout_s = NO_RETRY, step_s(SAMPLE_S, client.timeout_s)
+    try:
+        total, may_read = await _size_and_permission(client, topic, first_topic)
+    except ClientError as error:
+        _warn(topic, error)
+        return DEFAULT
+    sample = KeySample(topic, total, may_read, is_brief=True)
+    if total > 1 and may_read:
+        await sample.collect(client)
+    if sample.errors and not sample.keys:
+        _warn(topic, sample.errors[0])
+    return prevailing(sample.keys, total)
+
+
+def _warn(topic: str, error: ClientError) -> None:
+    cause = f"could not check the partitioner of {topic}: {connecting.told(error)}"
+    note(f"quorate: warning: {cause}; keys are hashed as in librdkafka")
+
+
+async def _size_and_permission(client: Client, topic: str, first_topic: str) -> tuple[int, bool]:
+    """Return the topic's number of partitions, or 0 if it is hidden, and whether it may be read."""
+    # A hidden target is not asked for by name, which brokers would log as a denial.
+    permissions = await authorized.on_topics(client, [topic] if topic == first_topic else None)
+    total = len(permissions.described[topic].partitions) if permissions.allows(topic) else 0
+    return total, permissions.allows(topic, AclOperation.READ)
 
 
 async def _sample(client: Client, sample: KeySample) -> KeySample:
@@ -134,14 +165,15 @@ class KeySample:
     topic: str
     partition_count: int
     may_read: bool
+    is_brief: bool = False
     has_records: bool = False
     keys: set[PlacedKey] = field(default_factory=set)
     errors: list[ClientError] = field(default_factory=list)
     """The errors of the partitions that could not be read."""
 
     async def collect(self, client: Client) -> None:
-        """Read the newest keys of a few partitions, and the oldest, which show whether partitions
-        have been added since."""
+        """Read the newest keys of a few partitions. Unless the sample is brief, read the oldest
+        too, which show whether partitions have been added since."""
         partitions = [TopicPartition(self.topic, number) for number in range(self.partition_count)]
         ends = await self._offsets(client, partitions, offsets.LATEST)
         starts = await self._offsets(client, list(ends), offsets.EARLIEST)
@@ -149,12 +181,11 @@ class KeySample:
         self.has_records = bool(filled)
         if not self.may_read:
             return
-        reads = {
-            (each, offset): self._read(client, each, offset)
-            for each in filled[:PARTITIONS_MAX]
-            for offset in {starts[each], max(starts[each], ends[each] - OFFSETS_PER_READ)}
-        }
-        read = await client.gather(reads)
+        chosen = filled[: BRIEF_PARTITIONS_MAX if self.is_brief else PARTITIONS_MAX]
+        positions = [(each, max(starts[each], ends[each] - OFFSETS_PER_READ)) for each in chosen]
+        if not self.is_brief:
+            positions += [(each, starts[each]) for each in chosen]
+        read = await client.gather({at: self._read(client, *at) for at in dict.fromkeys(positions)})
         self.errors += [each for each in read.values() if isinstance(each, ClientError)]
 
     async def _offsets(
@@ -166,10 +197,11 @@ class KeySample:
 
     async def _read(self, client: Client, partition: TopicPartition, offset: int) -> None:
         from partitions.clients.kafka import (
-            records,  # It slows the start, and few topics need a sample.
+            records,  # It slows the start, and only keys need a sample.
         )
 
-        fetched = await records.fetch(client, partition, offset)
+        max_bytes = BRIEF_BYTES if self.is_brief else records.FETCH_BYTES
+        fetched = await records.fetch(client, partition, offset, max_bytes=max_bytes)
         found = islice(_keys_in(memoryview(fetched.records or b"")), 2 * OFFSETS_PER_READ)
         keys = list(dict.fromkeys(found))
         size = 0

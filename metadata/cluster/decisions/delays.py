@@ -21,6 +21,19 @@ def target_of(image: MetadataImage, configs: Mapping[str, str]) -> Topic | None:
     return image.topics.get(bytes.fromhex(configs.get(DELAY_TARGET_ID, "")))
 
 
+def delay_topics_of(image: MetadataImage, target: Topic) -> list[Topic]:
+    """Return the delay topics whose records end up in `target`, also by way of other ones."""
+    by_target: dict[str, list[str]] = {}
+    for resource, configs in image.configs.items():
+        if DELAY_TARGET_ID in configs:
+            by_target.setdefault(configs[DELAY_TARGET_ID], []).append(resource.name)
+    chain = [target]
+    for each in chain:
+        names = sorted(by_target.pop(each.topic_id.hex(), ()))
+        chain += filter(None, map(image.topic, names))
+    return chain[1:]
+
+
 def bound_id(image: MetadataImage, target: str) -> str:
     """Return the topic id, in hex, of the topic named `target`, to which a delay topic is to
     deliver its due records. The id is stored as the delay topic's `delay.target.id`.

@@ -1,11 +1,16 @@
 """Adds partitions to topics, and starts, cancels and completes reassignments."""
 
 from collections.abc import Collection, Mapping
+from dataclasses import replace
 from types import MappingProxyType
 from typing import NamedTuple
 
 from metadata.cluster.decisions.decision import Decision
-from metadata.cluster.decisions.delays import check_delay_topic_partitions
+from metadata.cluster.decisions.delays import (
+    check_delay_topic_partitions,
+    delay_topics_of,
+    target_of,
+)
 from metadata.cluster.decisions.placement import Replicas
 from metadata.cluster.decisions.topics import (
     Capacity,
@@ -44,20 +49,29 @@ def create_partitions(
 ) -> Decision[int]:
     """Add partitions with the replication factor of partition 0. The result is the new total.
 
+    The topic's delay topics grow too, because a key's hash must choose the same partition in both.
+    A client that then asks for that growth of a delay topic succeeds.
+
     Raises UNKNOWN_TOPIC_OR_PARTITION, INVALID_PARTITIONS, INVALID_REPLICA_ASSIGNMENT,
     INVALID_REPLICATION_FACTOR or POLICY_VIOLATION.
     """
     topic = require_topic(image, request.topic)
     present = len(topic.partitions)
     added = request.total - present
+    configs = image.topic_config(topic.name)
+    target = target_of(image, configs)
+    if target and request.total == present == len(target.partitions) and not request.assignments:
+        return Decision((), request.total)
     if added < 1:
         raise MetadataError(
             ErrorCode.INVALID_PARTITIONS,
             f"topic {topic.name} has {present} partitions; {request.total} is not more, and "
             "partitions cannot be removed",
         )
-    check_amount(image, added)
-    configs = image.topic_config(topic.name)
+    behind = [
+        each for each in delay_topics_of(image, topic) if len(each.partitions) < request.total
+    ]
+    check_amount(image, added + sum(request.total - len(each.partitions) for each in behind))
     check_delay_topic_partitions(image, configs, request.total, ErrorCode.INVALID_PARTITIONS)
     factor = image.wanted_replicas(topic.partitions[0])
     if request.assignments:
@@ -71,9 +85,26 @@ def create_partitions(
     else:
         layout = placed(image, added, factor, full)
     check_disks(layout, full)
-    check_capacity(image, layout, capacity)
-    records = tuple(assigned(image, topic.topic_id, present, layout))
-    return Decision(() if validate_only else records, request.total)
+    records = assigned(image, topic.topic_id, present, layout)
+    for each in behind:
+        after = replace(image, next_group_id=image.next_group_id + len(records))
+        own = _of_delay_topic(after, each, request.total, full)
+        records += assigned(after, each.topic_id, len(each.partitions), own)
+    check_capacity(image, [each.replicas for each in records], capacity)
+    return Decision(() if validate_only else tuple(records), request.total)
+
+
+def _of_delay_topic(
+    image: MetadataImage, topic: Topic, total: int, full: Collection[int]
+) -> list[Replicas]:
+    factor = image.wanted_replicas(topic.partitions[0])
+    try:
+        layout = placed(image, total - len(topic.partitions), factor, full)
+        check_disks(layout, full)
+    except MetadataError as error:
+        text = f"the delay topic {topic.name} has to grow too: {error.message}"
+        raise MetadataError(error.code, text) from error
+    return layout
 
 
 def reassign(

@@ -1,4 +1,4 @@
-"""`produce` follows the partitioner that has placed a compacted topic's keys."""
+"""`produce` follows the partitioner that has placed a topic's keys."""
 
 from zlib import crc32
 
@@ -56,17 +56,49 @@ def lacking(monkeypatch, operation):
 
 
 @pytest.mark.parametrize("key_hash", [murmur2, fnv1a])
-def test_keys_follow_the_partitioner_of_the_records(broker, key_hash):
-    fill(broker, key_hash, "compact,delete")
+@pytest.mark.parametrize("policy", ["compact,delete", "delete"])
+def test_keys_follow_the_partitioner_of_the_records(broker, key_hash, policy):
+    fill(broker, key_hash, policy)
     chosen = [Outgoing(None, b"v"), Outgoing(b"k", None, partition=2)]
     hashed = [key_hash(key) % 3 for key in KEYS]
     assert partitions(broker, [*chosen, *TOMBSTONES, *chosen]) == [-1, 2, *hashed, -1, 2]
 
 
-@pytest.mark.parametrize("key_hash, policy", [(crc32, "compact"), (murmur2, "delete")])
+@pytest.mark.parametrize(
+    "key_hash, policy", [(crc32, "compact"), (crc32, "delete"), (len, "delete")]
+)
 def test_librdkafka_places_the_keys_otherwise(broker, key_hash, policy):
     fill(broker, key_hash, policy)
     assert partitions(broker) == UNCHANGED
+
+
+def test_an_ordinary_topic_follows_most_of_its_newest_keys_and_reads_little(broker, monkeypatch):
+    fill(broker, crc32, "delete")
+    for start in range(0, 1500, 300):
+        keys = map(b"%d".__mod__, range(start, start + 300))
+        write(broker, [(key, murmur2(key)) for key in keys])
+    write(broker, [(key, crc32(key)) for key in KEYS[:3]])
+    fetch, sizes = records.fetch, []
+
+    async def counted(client, partition, offset, max_bytes):
+        sizes.append(max_bytes)
+        return await fetch(client, partition, offset, max_bytes=max_bytes)
+
+    monkeypatch.setattr(records, "fetch", counted)
+    assert partitions(broker) == [murmur2(key) % 3 for key in KEYS]
+    assert sum(sizes) < 100_000
+
+
+def test_an_ordinary_topic_is_never_refused(broker, monkeypatch, capsys):
+    async def failing(*arguments, **more):
+        raise ClientError("no response within 1 s", FailureStage.NO_RESPONSE)
+
+    fill(broker, murmur2, "delete")
+    monkeypatch.setattr(records, "fetch", failing)
+    assert partitions(broker) == UNCHANGED
+    assert "could not check the partitioner of users" in capsys.readouterr().err
+    lacking(monkeypatch, AclOperation.READ)
+    assert partitions(broker) == UNCHANGED and not capsys.readouterr().err
 
 
 def test_old_keys_show_that_partitions_were_added_and_a_choice_holds(broker):
@@ -109,10 +141,10 @@ def test_one_readable_partition_is_enough_and_none_is_an_error(broker, monkeypat
     fill(broker, murmur2)
     fetch, silent = records.fetch, {0, 1}
 
-    async def failing(client, partition, offset):
+    async def failing(client, partition, offset, max_bytes):
         if partition.partition in silent:
             raise ClientError("no response within 1 s", FailureStage.NO_RESPONSE)
-        return await fetch(client, partition, offset)
+        return await fetch(client, partition, offset, max_bytes=max_bytes)
 
     monkeypatch.setattr(records, "fetch", failing)
     assert partitions(broker) == [murmur2(key) % 3 for key in KEYS]

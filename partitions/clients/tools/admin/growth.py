@@ -1,7 +1,9 @@
 """Adds partitions to a topic without parting a key from its records unnoticed.
 
 More partitions send most keys elsewhere. In a compacted topic, that takes the user's consent. A
-delay topic grows with its target, since partition n delivers to partition n.
+delay topic grows with its target, since partition n delivers to partition n. The controller does
+that by itself. The requests for delay topics remain for a controller before 0.14.0, and for the
+delay topics that one has left behind.
 """
 
 from collections.abc import Sequence

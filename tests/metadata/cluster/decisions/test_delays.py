@@ -99,6 +99,38 @@ def test_a_delay_topic_never_has_more_partitions_than_its_target() -> None:
         altered(image, "r", {DELAY_TARGET: "narrow"})
 
 
+def grown(image, name, total):
+    return after(image, create_partitions(image, NewPartitions(name, total)).records)
+
+
+def test_delay_topics_grow_in_the_same_change_as_their_target() -> None:
+    image = created(with_delay_topic(), "first", {DELAY_TARGET: "r"}, 1)
+    image = created(created(image, "other"), "unrelated", {DELAY_TARGET: "other"})
+    assert not create_partitions(image, NewPartitions("t", 5), validate_only=True).records
+    image = grown(image, "t", 5)
+    counts = {each.name: len(each.partitions) for each in image.topics.values()}
+    assert [counts[each] for each in ("t", "r", "first", "other", "unrelated")] == [5, 5, 5, 1, 1]
+    assert len({x.group for each in image.topics.values() for x in each.partitions}) == 19
+
+
+def test_a_client_may_ask_for_the_growth_that_a_delay_topic_has_had() -> None:
+    image = grown(with_delay_topic(), "t", 5)
+    assert create_partitions(image, NewPartitions("r", 5)) == ((), 5)
+    for request in (NewPartitions("t", 5), NewPartitions("r", 4), NewPartitions("r", 5, {5: (1,)})):
+        with pytest.raises(MetadataError, match="is not more"):
+            create_partitions(image, request)
+
+
+def test_nothing_grows_if_a_delay_topic_cannot() -> None:
+    image = after(with_delay_topic(), [registered(2, 2), BrokerUnfenced(2, 2)])
+    wide = NewTopic("wide", 1, 2, configs={DELAY_TARGET: "t"})
+    image = after(image, create_topic(image, wide, b"w" * 16, TopicDefaults(1, 1)).records)
+    with pytest.raises(MetadataError, match="the delay topic wide has to grow too"):
+        create_partitions(image, NewPartitions("t", 3), full=[2])
+    with pytest.raises(MetadataError, match="in one request"):
+        create_partitions(image, NewPartitions("t", 4000))
+
+
 def test_the_brokers_default_does_not_compact_a_delay_topic() -> None:
     layers = BrokerLayers(dynamic_default={"log.cleanup.policy": "compact"})
     assert not topic_config(with_delay_topic().topic_config("r"), layers).compacts

@@ -44,6 +44,7 @@ def test_schemas_are_those_of_the_target(target, own):
 def test_health_warns_while_the_target_has_more_partitions():
     scene = Scene()
     scene.run(topics.grow(scene.client, "t", 2))
+    scene.run(topics.create(scene.client, "narrow", 1, 1, {"delay.target.topic": "t"}))
     scene.until(lambda: "waiting_room_splits_keys" in scene.warnings())
-    scene.run(topics.grow(scene.client, "r", 2))
+    scene.run(topics.grow(scene.client, "narrow", 2))
     scene.until(lambda: not scene.warnings())

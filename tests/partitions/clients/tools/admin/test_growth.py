@@ -65,8 +65,8 @@ def test_nothing_grows_if_a_delay_topic_may_not(grow, broker, monkeypatch):
 
 
 def test_a_repetition_grows_the_rest(quorate, broker):
-    add_delay_topics(broker, later="t")
     broker.run(topics.grow(broker.client, "t", 3))
+    add_delay_topics(broker, later="t")
     codes = [
         quorate("topic", "add-partitions", x, "--total", "3").code for x in ("t", "later", "t")
     ]
