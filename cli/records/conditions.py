@@ -69,7 +69,7 @@ class Condition:
         else:
             if not isinstance(node, _CONTAINERS):  # Most paths lead to one value, past no list.
                 return self._test(node) != self._is_negated
-        values = self._values(node, depth, self._names)
+        values = self._values(node, depth, self._names) if isinstance(node, list) else []
         if not values and len(self._path) > 1:
             values = self._values(document, 0, self._dotted_names)
         return bool(values) and any(map(self._test, values)) != self._is_negated

@@ -11,6 +11,7 @@ from cli.records import documents
 from cli.records.printing import watch
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.progress import ReachabilityReporter
+from partitions.clients.tools.errors import Failed
 from partitions.clients.tools.reading import records as reading
 from partitions.clients.tools.reading.settings import read_settings
 from partitions.clients.tools.target import Target
@@ -97,6 +98,15 @@ def test_the_pause_of_a_quota_is_no_silence(kafka, consume, limit):
     kafka.end, kafka.throttles_ms = 2, [1500]
     result = consume("-e", limit)
     assert (result.code, result.out) == (ExitCode.OK, "0 1 ") and len(kafka.fetched) == 2
+
+
+def test_a_long_pause_is_announced(kafka, consume, monkeypatch):
+    def stop(text):
+        raise Failed(text)
+
+    monkeypatch.setattr(reading, "note", stop)
+    kafka.throttles_ms = [3_000_000]
+    assert "a quota slows this read down" in consume("-e").err
 
 
 @pytest.mark.parametrize(("words", "code"), [([], ExitCode.OK), (["-e"], ExitCode.DIFFERS)])
