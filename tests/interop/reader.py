@@ -17,7 +17,7 @@ from jepsen.links.kinds import open_links
 from jepsen.systems.brokers import BrokerSystem
 from tests.interop.programs.survival import IN_SYNC_S, is_in_sync
 from tests.interop.results import PASSED, Result, result_of
-from tests.live.waiting import wait_for
+from tests.kits.live.waiting import wait_for
 
 NAME = "consume reads what librdkafka reads, through restarts, a cut-off leader and a quota"
 TOPIC = "followed"

@@ -345,6 +345,8 @@ def test_new_queues_are_not_compacted_whatever_the_default_is(apply, broker, quo
 def test_a_delay_topic_grows_after_its_target_which_may_be_one_too(apply, broker, monkeypatch):
     chain = "[rooms.c]\ntarget='b'\n[rooms.b]\ntarget='a'\n[topics.a]\npartitions="
     changes(apply(f"{chain}1"))
+    # The controller of an earlier release grows no delay topic by itself.
+    monkeypatch.setattr("metadata.cluster.decisions.partitions.delay_topics_of", lambda *_: [])
     usual, counts = applying._Run._take_together, []
 
     def take(run, *arguments):
