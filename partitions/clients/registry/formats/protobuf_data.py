@@ -142,11 +142,15 @@ def _number(value: Any) -> int | Decimal | None:
 
 
 def _base64(value: Any, path: str) -> str:
-    """Check base64, which may be URL-safe, lack its padding, or be broken into lines."""
+    """Check base64, which may be URL-safe, lack its padding, or be broken into lines.
+
+    The result is URL-safe, because Google's parser uses that decoder, which warns of `+` and `/`.
+    """
     if isinstance(value, str):
         text = value.strip().translate(_STANDARD_BASE64).rstrip("=")
         text += "=" * (-len(text) % 4)
         with suppress(ValueError):
-            if base64.b64encode(base64.b64decode(text)).decode() == text:
-                return text
+            data = base64.b64decode(text)
+            if base64.b64encode(data).decode() == text:
+                return base64.urlsafe_b64encode(data).decode()
     raise mismatch(path, value, "bytes in base64")
