@@ -3,6 +3,7 @@
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
+from partitions.broker.api.consumer_groups.queue_reports import QueueReports
 from partitions.broker.api.data import committed_sequence
 from partitions.broker.api.share_groups.dead_letters import DeadLetterAccess
 from partitions.broker.assembly import group_settings
@@ -17,7 +18,8 @@ from partitions.broker.coordinators.groups.share.share_partition import (
     SharePartition,
 )
 from partitions.broker.coordinators.groups.share.state_records import EPOCH_RESTART, ShareSnapshot
-from partitions.protocol.errors import ErrorCode, KafkaError
+from partitions.broker.replicas.partition_retention import Hold, HoldReason, Limits, LimitSource
+from partitions.protocol.errors import ErrorCode
 from partitions.protocol.redelivery_backoff import RedeliveryBackoff
 
 
@@ -204,12 +206,35 @@ def expire_unfinished_messages(patch: Patch) -> None:
 @mutant()
 def take_silence_for_no_queue(patch: Patch) -> None:
     """Plant a bug: retention goes on if a queue's coordinator does not answer."""
-    readers = QueueRetention._readers
+    ask = QueueRetention.ask
 
-    async def hasty(self: QueueRetention) -> Any:
-        try:
-            return await readers(self)
-        except KafkaError:
-            return {}
+    def hasty(self: QueueRetention, replica: Any, done: Any) -> None:
+        def answered(hold: Hold | None) -> None:
+            done(None if hold and hold.reason is HoldReason.COORDINATOR else hold)
 
-    patch.setattr(QueueRetention, "_readers", hasty)
+        ask(self, replica, answered)
+
+    patch.setattr(QueueRetention, "ask", hasty)
+
+
+@mutant()
+def let_default_retention_expire_messages(patch: Patch) -> None:
+    """Plant a bug: any `retention.ms` but the built-in default deletes unfinished messages."""
+    is_default = property(lambda self: self.age.source is LimitSource.DEFAULT)
+    patch.setattr(Limits, "spares_queues", is_default)
+
+
+@mutant()
+def overlook_the_topics_of_queues(patch: Patch) -> None:
+    """Plant a bug: coordinators do not report the topics that a queue begins to read."""
+    patch.setattr(QueueReports, "_has_news", lambda self, group: False)
+
+
+@mutant()
+def keep_deleted_queues(patch: Patch) -> None:
+    """Plant a bug: a queue holds back retention after its group or its offsets are deleted."""
+
+    async def unreported(self: QueueReports, group: str, ids: Any = None) -> ErrorCode:
+        return ErrorCode.NONE
+
+    patch.setattr(QueueReports, "end", unreported)

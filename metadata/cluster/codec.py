@@ -50,6 +50,7 @@ LISTENERS_MAX = 16
 REPLICAS_MAX = 15
 VOTERS_MAX = 15
 STOPPING_MAX = 256
+QUEUE_TOPICS_MAX = 20_000
 _INT32 = 2**31 - 1
 _INT64 = 2**63 - 1
 
@@ -136,6 +137,7 @@ OWNER_TOKEN_FIELDS: tuple[tuple[str, CborSchema], ...] = (
     ("interval_ms", COUNT),
     ("may_remove", BOOL),
 )
+_QUEUE_TOPICS = Struct(r.QueueTopics, (("ids", Items(UUID, QUEUE_TOPICS_MAX)), ("epoch", EPOCH)))
 
 ROWS: tuple[Row, ...] = (
     Row(1, 1, r.ClusterCreated, (("cluster_id", Text(64, low=1)), ("feature_level", LEVEL))),
@@ -228,6 +230,7 @@ ROWS: tuple[Row, ...] = (
         (("topic_id", UUID), ("partition", NODE), ("first_term", EPOCH)),
     ),
     Row(40, 1, r.StopReserved, (("number", EPOCH), ("holders", Items(STOPPING, STOPPING_MAX)))),
+    Row(41, 1, r.QueueSet, (("group", NAME), ("topics", Maybe(_QUEUE_TOPICS)))),
 )
 
 

@@ -306,6 +306,24 @@ class ConfigSet:
     value: str | None
 
 
+class QueueTopics(NamedTuple):
+    """The topics in which retention keeps what a share group has not finished."""
+
+    ids: tuple[bytes, ...] = ()
+    """Sorted. Some may be those of deleted topics."""
+    epoch: int = 0
+    """Rises whenever the group gives up topics, so that a delayed report cannot add them again."""
+
+
+@dataclass(frozen=True, slots=True)
+class QueueSet:
+    """The topics of a group with a dead-letter topic have changed. `topics` is None if it has no
+    dead-letter topic any more."""
+
+    group: str
+    topics: QueueTopics | None
+
+
 @dataclass(frozen=True, slots=True)
 class AclSet:
     """An ACL was added, or removed if not `exists`."""
@@ -400,6 +418,7 @@ Record = (
     | PartitionRecreated
     | WishSet
     | ConfigSet
+    | QueueSet
     | AclSet
     | ScramCredentialSet
     | QuotaSet

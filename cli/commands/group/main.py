@@ -14,7 +14,7 @@ from cli.shared_options import Target, dry_run_option, output_option, target_opt
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 from metadata.input.partition_names import not_described
 from metadata.input.text import hint
-from partitions.clients.kafka import Client, ClientError, TopicPartition, offsets
+from partitions.clients.kafka import Client, ClientError, TopicPartition, offsets, queues
 from partitions.clients.kafka.groups import descriptions, resets
 from partitions.clients.kafka.groups.descriptions import DescribedGroup, GroupProtocol
 from partitions.clients.kafka.groups.progress import positions
@@ -331,9 +331,19 @@ async def _delete(
         if dry_run:
             described = await descriptions.describe_all(client, chosen)
             found = {name: _refusal_to_delete(group) for name, group in described.items()}
+            missing = [name for name, group in described.items() if group is None]
+            idle = await queues.recorded(client, missing)
+            found |= {name: None for name, topics in idle.items() if topics}
         else:
             found = await descriptions.delete(client, chosen)
     return {name: found[name] for name in chosen}
+
+
+async def _is_idle_queue(client: Client, group: str) -> bool:
+    """Return whether this is the group of a queue that no worker has joined yet."""
+    if not (await queues.recorded(client, [group])).get(group):
+        return False
+    return await descriptions.describe(client, group) is None
 
 
 def _refusal_to_delete(group: DescribedGroup | ClientError | None) -> ClientError | None:
@@ -407,7 +417,8 @@ async def _delete_offsets(
     For a share group, the partition is None, which stands for the whole topic.
     """
     with doing(text, "its coordinator"):
-        if await descriptions.describe(client, group, [GroupProtocol.SHARE]) is None:
+        is_share = await descriptions.describe(client, group, [GroupProtocol.SHARE]) is not None
+        if not (is_share or await _is_idle_queue(client, group)):
             named = await _named(client, group, wanted)
             if dry_run:
                 found = await _check_offsets(client, group, named)
@@ -420,7 +431,8 @@ async def _delete_offsets(
                 f"or set single partitions with {hint('quorate group reset-offsets', group)}"
             )
         if dry_run:
-            if refusal := _refusal_to_delete(await descriptions.describe(client, group)):
+            described = await descriptions.describe(client, group)
+            if is_share and (refusal := _refusal_to_delete(described)):
                 raise refusal
             return [(topic, None, ErrorCode.NONE) for topic, _ in wanted]
         codes = await resets.forget_topics(client, group, [topic for topic, _ in wanted])

@@ -14,6 +14,7 @@ from metadata.cluster.decisions.delays import (
     is_copy,
 )
 from metadata.cluster.decisions.kinds import check_kind, check_registry, survives_replacement
+from metadata.cluster.decisions.queues import follow_settings
 from metadata.cluster.decisions.tiering import check_store, tier_topic
 from metadata.cluster.decisions.topics import (
     CONFIGS_PER_REQUEST_MAX,
@@ -27,7 +28,7 @@ from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import CONSUMER_GROUPS, require_level
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import ALL_BROKERS, BROKER_FILES
-from metadata.cluster.records import ConfigResource, ConfigResourceType, ConfigSet
+from metadata.cluster.records import ConfigResource, ConfigResourceType, ConfigSet, Record
 from metadata.cluster.settings.consistency import group_inconsistency
 from metadata.cluster.settings.definition import VALUE_CHARACTERS_MAX, ConfigDef, ConfigType
 from metadata.cluster.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
@@ -36,6 +37,7 @@ from metadata.cluster.settings.errors import InvalidConfig
 from metadata.cluster.settings.groups.dead_letter_owner import OWNER
 from metadata.cluster.settings.retention import RETENTION_SETTINGS, deletes_more
 from metadata.cluster.settings.table import broker_definition, group_definition, topic_definition
+from metadata.cluster.settings.topics import INHERITED_RETENTION
 
 GROUP_CHARACTERS_MAX = 249
 GROUPS_MAX = 10_000
@@ -92,6 +94,8 @@ def alter_configs(
     for change in changes:
         wanted[change.name] = _checked(resource, change, present)
     wanted.pop(DELAY_TARGET_ID, None)
+    if "retention.ms" in wanted:
+        wanted.setdefault(INHERITED_RETENTION, None)
     if (target := wanted.get(DELAY_TARGET)) and not is_copy(image, present, wanted):
         wanted[DELAY_TARGET_ID] = bound_id(image, target)
     if resource.type is ConfigResourceType.GROUP:
@@ -101,7 +105,7 @@ def alter_configs(
     changed = {key: value for key, value in sorted(wanted.items()) if present.get(key) != value}
     require_readable(image, changed, partial(_definition, resource))
     after = {key: value for key, value in {**present, **changed}.items() if value is not None}
-    records: list[ConfigSet] = []
+    records: list[Record] = []
     if resource.type is ConfigResourceType.TOPIC:
         check_registry(resource.name, changed, present, broker)
         require_consistent(after)
@@ -114,6 +118,8 @@ def alter_configs(
         check_store(image, resource, changed)
     elif problem := group_inconsistency(after, broker):
         raise MetadataError(ErrorCode.INVALID_CONFIG, problem)
+    else:
+        records += follow_settings(image, resource.name, after)
     _check_omitted(image, resource, changed.keys() - {change.name for change in changes}, broker)
     records += [ConfigSet(resource.type, resource.name, *change) for change in changed.items()]
     return Decision(() if validate_only else tuple(records), resource)

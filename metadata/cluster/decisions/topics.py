@@ -28,6 +28,7 @@ from metadata.cluster.feature_levels import (
     KAFKAS_VALUES,
     MINIMUM_REPLICATION,
     PENDING_OPERATIONS,
+    RECORDED_QUEUES,
     SAN_CHANGES,
     SCHEMA_CHECKS,
     SHARE_BACKOFF,
@@ -54,7 +55,7 @@ from metadata.cluster.settings.errors import InvalidConfig
 from metadata.cluster.settings.groups.dead_letter_owner import OWNER
 from metadata.cluster.settings.internal_topics import INTERNAL_TOPICS
 from metadata.cluster.settings.table import topic_definition
-from metadata.cluster.settings.topics import IMPORT_SOURCE, RETENTION_BASIS
+from metadata.cluster.settings.topics import IMPORT_SOURCE, INHERITED_RETENTION, RETENTION_BASIS
 
 NAME_CHARACTERS_MAX = 249
 """Kafka's limit: a partition's directory name, with number and suffix, must fit 255."""
@@ -468,6 +469,8 @@ def require_readable(
         require_level(image, MINIMUM_REPLICATION, f"dynamic values of {MIN_REPLICATION_FACTOR}")
     if any(name.endswith(RETENTION_BASIS) and configs[name] is not None for name in configs):
         require_level(image, ARRIVALS, f"values of {RETENTION_BASIS}")
+    if configs.get(INHERITED_RETENTION) is not None:
+        require_level(image, RECORDED_QUEUES, f"values of {INHERITED_RETENTION}")
     require_tiering_level(image, configs)
     _require_space_level(image, configs)
     if "" in policies:

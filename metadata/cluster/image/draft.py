@@ -89,6 +89,7 @@ class _Draft:
         self._credentials = _DraftMap(image.credentials)
         self._quotas = _DraftMap(image.quotas)
         self._pending_operations = _DraftMap(image.wishes)
+        self._queues = _DraftMap(image.queues)
         self._remote_topics = _DraftMap(image.remote_topics)
         self._partitions: dict[bytes, list[Partition]] = {}
         """The partitions of each changed topic, as a list that `finish` turns into a tuple."""
@@ -134,6 +135,7 @@ class _Draft:
             wishes=self._pending_operations.result(),
             remote_topics=self._remote_topics.result(),
             owner_token=self._owner_token,
+            queues=self._queues.result(),
             users_bytes=self._users_bytes,
             voters=self._voters,
             stop_reservation=self._stop_reservation,
@@ -331,6 +333,9 @@ class _Draft:
             # Scripts give thousands of topics the same settings: each text is kept once.
             settings[intern(record.key)] = intern(record.value)
 
+    def queue_set(self, record: r.QueueSet) -> None:
+        self._set_counted(self._queues, record.group, record.topics)
+
     def _settings_of(self, resource: r.ConfigResource) -> dict[str, str]:
         if resource not in self._settings:
             self._settings[resource] = dict(self._configs.get(resource) or {})
@@ -400,6 +405,7 @@ _APPLY: Mapping[type[Any], Callable[[_Draft, Any], None]] = {
     r.PartitionRecreated: _Draft.partition_recreated,
     r.WishSet: _Draft.operation_set,
     r.ConfigSet: _Draft.config_set,
+    r.QueueSet: _Draft.queue_set,
     r.AclSet: _Draft.acl_set,
     r.ScramCredentialSet: _Draft.scram_credential_set,
     r.QuotaSet: _Draft.quota_set,

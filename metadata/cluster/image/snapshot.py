@@ -37,7 +37,7 @@ VERSION = 1
 HEADER_BYTES_MAX = 256
 RECORDS_PER_FRAME = 2_000
 FRAME_BYTES = 256 * 1024
-"""The limit on the encoded records of one frame. The largest record needs about half of it."""
+"""The limit on the encoded records of one frame. A larger record gets a frame of its own."""
 _LENGTH = Struct(">I")
 _SEALED = Struct(">QQQ")
 _POSITION = Fields(LogPosition, (("index", EPOCH), ("term", EPOCH), ("offset", EPOCH)))
@@ -114,6 +114,8 @@ def snapshot_records(image: MetadataImage) -> Iterator[r.Record]:
         yield r.RemoteTopicSet(topic_id, name, True)
     yield from filter(None, [image.owner_token])
     yield from [r.WishSet(*key, nodes) for key, nodes in sorted(image.wishes.items())]
+    for group in sorted(image.queues):
+        yield r.QueueSet(group, image.queues[group])
     yield from _security_records(image)
     yield r.CountersSet(image.next_group_id, image.next_producer_id, image.next_broker_epoch)
 

@@ -12,6 +12,7 @@ from metadata.cluster.records import (
     OperationKey,
     OperationKind,
     OwnerTokenSet,
+    QueueTopics,
     QuotaEntity,
     ScramCredential,
     StopReserved,
@@ -160,13 +161,16 @@ class MetadataImage:
     """The name of each topic that has ever used tiered storage, by id. A deleted topic stays here
     until the controller has removed its objects from the object store."""
     users_bytes: int = 0
-    """The size of the text and keys in `configs`, `acls`, `credentials` and `quotas`, which is
-    limited."""
+    """The size of the text and keys in `configs`, `acls`, `credentials`, `quotas` and `queues`,
+    which is limited."""
     wishes: Mapping[OperationKey, tuple[int, ...]] = field(default_factory=dict)
     """The pending operations, such as decommissions, under their released name. A value is a
     partition's wanted brokers, a replaced broker's successor, or empty."""
     stop_reservation: StopReserved = field(default_factory=StopReserved)
     owner_token: OwnerTokenSet | None = None
+    queues: Mapping[str, QueueTopics] = field(default_factory=dict)
+    """By the id of a group with a dead-letter topic. One that got it before feature level 13 is
+    missing until its coordinator has named its topics."""
 
     @property
     def feature_level(self) -> int:

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from metadata.cluster import decisions as decide
 from metadata.cluster.acls import Acl
-from metadata.cluster.decisions import BrokerSessions, Capacity, TopicDefaults
+from metadata.cluster.decisions import BrokerSessions, Capacity, TopicDefaults, queues
 from metadata.cluster.decisions.default_replication import register_absent
 from metadata.cluster.decisions.lost_partitions import recreate_lost
 from metadata.cluster.decisions.minimum_replication import minimum_of
@@ -29,6 +29,7 @@ from metadata.cluster.quorum.controller_operations import (
     ALLOT_PRODUCER_IDS,
     ALTER_CONFIGS,
     ALTER_CREDENTIALS,
+    ALTER_QUEUE,
     ALTER_QUOTAS,
     ARGUMENTS,
     BOOTSTRAP_STORE,
@@ -37,6 +38,7 @@ from metadata.cluster.quorum.controller_operations import (
     CREATE_TOPICS,
     DELETE_ACLS,
     DELETE_TOPICS,
+    END_QUEUE_TOPICS,
     FORGET_REMOTE_TOPIC,
     HEARTBEAT,
     REASSIGN,
@@ -44,6 +46,7 @@ from metadata.cluster.quorum.controller_operations import (
     REGISTER_FEATURES,
     REMOVE_BROKER,
     REMOVE_VOTER,
+    REPORT_QUEUE_TOPICS,
     RESERVE_STOP,
     SET_OWNER_TOKEN,
     SETTLE,
@@ -170,6 +173,9 @@ class Controller:
         ):
             rpc.serve(operation, ARGUMENTS[operation], self._when_active(handler))
         self.serve_decisions(RECREATE_LOST, _recreate_lost)
+        self.serve_decisions(ALTER_QUEUE, partial(_without_values, queues.alter_queue))
+        self.serve_decisions(REPORT_QUEUE_TOPICS, partial(_without_values, queues.report_topics))
+        self.serve_decisions(END_QUEUE_TOPICS, partial(_without_values, queues.end_topics))
 
     @property
     def active(self) -> bool:
@@ -754,6 +760,12 @@ def _recreate_lost(
     item: Mapping[str, Any], image: MetadataImage
 ) -> decide.Decision[dict[str, Any]]:
     return decide.Decision(recreate_lost(image, item["node"]).records, {})
+
+
+def _without_values(
+    decision: Callable[..., decide.Decision[None]], item: Mapping[str, Any], image: MetadataImage
+) -> decide.Decision[dict[str, Any]]:
+    return decide.Decision(decision(image, **item).records, {})
 
 
 def _tell_errors(outcomes: _Outcomes, start: int, errors: Sequence[MetadataError | None]) -> None:

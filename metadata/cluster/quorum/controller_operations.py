@@ -9,7 +9,7 @@ from typing import Final
 
 from metadata import rpc
 from metadata.cluster.acls import Acl, AclFilter
-from metadata.cluster.codec import FEATURE, OWNER_TOKEN_FIELDS, STOPPING_MAX
+from metadata.cluster.codec import FEATURE, OWNER_TOKEN_FIELDS, QUEUE_TOPICS_MAX, STOPPING_MAX
 from metadata.cluster.decisions import ConfigOperation
 from metadata.cluster.records import (
     AdvertisedListener,
@@ -37,6 +37,8 @@ from raftlog.cbor_schema import (
 ITEMS_MAX: Final = 10_000
 _INT: Final = Int()
 _ID: Final = Bytes(16)
+_IDS: Final = Items(_ID, QUEUE_TOPICS_MAX)
+_NAMES: Final = Items(TEXT, QUEUE_TOPICS_MAX)
 _SECRET: Final = Bytes(256, low=1)
 _ASSIGNMENTS: Final = Items(Items(_INT, high=rpc.ITEMS_MAX), high=rpc.ITEMS_MAX)
 """Each partition's nodes, the preferred leader first. The limits are generous, so that an oversized
@@ -81,6 +83,10 @@ those of its broker or partition."""
 RECREATE_LOST: Final = "recreate_lost_partitions"
 LIST_WISHES: Final = "list_wishes"
 """Returns the pending operations, encoded by `metadata.cluster.reconciling.listing.encode_rows`."""
+ALTER_QUEUE: Final = "alter_queue"
+REPORT_QUEUE_TOPICS: Final = "report_queue_topics"
+END_QUEUE_TOPICS: Final = "end_queue_topics"
+"""These three change the topics of queues: see `metadata.cluster.decisions.queues`."""
 SETTLE: Final = "settle_partition"
 """A leader's report that it has completed its partition's reassignment. Returns null."""
 
@@ -147,6 +153,9 @@ ARGUMENTS: Final[dict[str, CborSchema]] = {
     ),
     RECREATE_LOST: _items(validate_only=False, node=_INT),
     LIST_WISHES: _items(),
+    ALTER_QUEUE: _items(validate_only=False, group=TEXT, added=_NAMES, removed=_NAMES),
+    REPORT_QUEUE_TOPICS: _items(validate_only=False, group=TEXT, ids=_IDS, epoch=_INT),
+    END_QUEUE_TOPICS: _items(validate_only=False, group=TEXT, ids=Maybe(_IDS)),
     RESERVE_STOP: tuple_of(nodes=Items(_INT, STOPPING_MAX), seen=_INT),
     BOOTSTRAP_STORE: tuple_of(),
     FORGET_REMOTE_TOPIC: tuple_of(topic_id=_ID),

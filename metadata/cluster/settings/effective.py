@@ -238,6 +238,7 @@ class TopicConfig:
     retention_basis: str
     retention_bytes: int
     """-1 means that a partition's size is not limited."""
+    retention_inherited_ms: int
     retention_ms: int
     """-1 means that the age of records is not limited."""
     segment_bytes: int

@@ -23,6 +23,7 @@ from metadata.cluster.settings.definition import (
 )
 
 IMPORT_SOURCE = "import.source"
+INHERITED_RETENTION = "retention.inherited.ms"
 RETENTION_BASIS = "retention.basis"
 BY_ARRIVAL, BY_TIMESTAMP = "arrival", "timestamp"
 SEGMENT_BYTES_MIN = 1024
@@ -219,6 +220,18 @@ TOPICS: tuple[ConfigDef, ...] = (
         scope=Scope.BOTH,
         dynamic=True,
         synonym="log.retention.bytes",
+    ),
+    ConfigDef(
+        INHERITED_RETENTION,
+        int64(-1, low=-1),
+        "The default retention of the cluster from which a restore or a mirror has copied this "
+        "topic, if it differs from this cluster's. While `retention.ms` has the same value, it "
+        "counts as a default, and deletes no unfinished message of a queue. Setting `retention.ms` "
+        "removes it.",
+        scope=Scope.TOPIC,
+        dynamic=True,
+        kafka=False,
+        read_only=True,
     ),
     ConfigDef(
         "retention.ms",

@@ -487,6 +487,7 @@ class Broker:
         self._monitor.start()
         self.upkeep.start()
         self.services.coordinators.start()
+        self.services.queue_reports.start()
         self._apply_quotas(self.metadata.image)
         self.manager.start_timers()
         self._isr.start()
@@ -675,6 +676,7 @@ class Broker:
         self.leader_notices.image_changed(delta)
         self.sessions.authentications.image_changed(image)
         self.services.coordinators.groups.image_changed(delta)
+        self.services.queue_reports.image_changed(delta)
         if image.quotas is not self._applied_quotas:
             self._applied_quotas = image.quotas
             self._apply_quotas(image)

@@ -132,7 +132,9 @@ class LogUpkeep:
         self.tables = TableUpkeep(reactor, manager)
         self.scrub = BrokerScrub(reactor, fs, live, manager)
         self._has_started = control.has_caught_up
-        self.retention_sweep = RetentionSweep(reactor, manager)
+        self.retention_sweep = RetentionSweep(
+            reactor=reactor, manager=manager, image=image, layers=live.layers
+        )
         self._times = TimeKeeper(reactor, manager)
         self._retain = _AfterCatchUp(control.catch_up, self._enforce_retention)
         self._compact = _AfterCatchUp(control.catch_up, self._check_compactions)
@@ -224,8 +226,7 @@ class LogUpkeep:
                     setting=name,
                     in_force=value,
                 )
-        if is_current or self._manager.disk_nearly_full:
-            self._retention.step(self.retention_sweep.enforce)
+        self._retention.step(self.retention_sweep.enforce, is_current)
 
     def _check_compactions(self, is_current: bool) -> None:
         if is_current:

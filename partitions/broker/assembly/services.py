@@ -22,6 +22,7 @@ from partitions.broker.api import SessionServices, registry
 from partitions.broker.api.admin.new_delay_topics import NewDelayTopics
 from partitions.broker.api.admin.services import AdminServices
 from partitions.broker.api.admin.store_quorum import StoreQuorumView
+from partitions.broker.api.consumer_groups.queue_reports import QueueReports
 from partitions.broker.api.consumer_groups.services import GroupServices
 from partitions.broker.api.data.deferred_batches import DeferredBatches
 from partitions.broker.api.data.delay_topic_rules import DelayTopicRules
@@ -62,6 +63,7 @@ from partitions.broker.coordinators.groups.coordinators import (
     GroupCoordinators,
     ShareGroupExistence,
 )
+from partitions.broker.coordinators.groups.queue_index import QueueIndex
 from partitions.broker.coordinators.groups.queue_retention import QueueRetention
 from partitions.broker.coordinators.groups.rewinds import Rewinds
 from partitions.broker.coordinators.groups.settings import CoordinatorSettings
@@ -363,6 +365,7 @@ class _ForGroups(_Base):
     is_metadata_behind: Callable[[], bool]
     admission: TransactionAdmission
     share_groups: ShareLeader
+    queue_reports: QueueReports
     partitions: Partitions
     leadership: PartitionLeadership
     rpc: Rpc
@@ -414,10 +417,22 @@ class BrokerServices:
             reactor, rpc, catch_up, partitions, coordinators, self._share_rules, self.dead_letters
         )
         share_group_topics = ShareGroupTopics(rpc, partitions, coordinators.groups, image)
+        queue_index = QueueIndex(image)
         self.queue_retention = QueueRetention(
             reactor=reactor,
-            live=live,
+            is_enabled=live.switch("group.share.keep.unfinished.records"),
             image=image,
+            index=queue_index,
+            group_topics=share_group_topics,
+            states=self.share_leader.states,
+            stuck_dead_letters=self.dead_letters.stuck,
+        )
+        self.queue_reports = QueueReports(
+            reactor=reactor,
+            image=image,
+            index=queue_index,
+            controller=controller,
+            coordinators=coordinators.groups,
             group_topics=share_group_topics,
             states=self.share_leader.states,
         )
@@ -512,6 +527,7 @@ class BrokerServices:
             is_metadata_behind=controller.is_metadata_behind,
             admission=coordinators.admission,
             share_groups=self.share_leader,
+            queue_reports=self.queue_reports,
             quotas=quotas,
             partitions=partitions,
             leadership=leadership,

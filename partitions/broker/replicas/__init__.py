@@ -36,9 +36,9 @@ Disk space and periodic work:
 
 - `full_disk` and `inodes` refuse writes before the disk is full. `disk_usage` and `disk_reports`
   report the usage to clients and to the controller.
-- `retention` trims logs, `compaction` schedules compactions, and `times` looks after timestamps.
-  `arrival_clock` tells when records arrive. `sweep` visits all replicas without blocking the event
-  loop.
+- `retention` trims logs, and `partition_retention` describes its limits and holds.
+- `compaction` schedules compactions, and `times` looks after timestamps. `arrival_clock` tells when
+  records arrive. `sweep` visits all replicas without blocking the event loop.
 
 Three rules hold throughout. The Raft group alone decides what is committed, not a list of in-sync
 replicas. A leader serves nothing before its no-op entry is committed. A peer's message never

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple, Protocol
 
 from msgspec import Struct, field
 
+from metadata.cluster.settings.consistency import DEAD_LETTERS
 from metadata.cluster.settings.delays import DELAY_TARGET
 from partitions.clients.kafka.cluster import QUORUM_TOPIC
 from partitions.protocol.internal_topics import CONSUMER_OFFSETS
@@ -227,6 +228,19 @@ class CopiedGroup(Struct, frozen=True, omit_defaults=True):
     is_share: bool = False
     offsets: list[CopiedOffset] = []
     settings: dict[str, str] = {}
+    queue_topics: list[str] | None = None
+    """The ids of the topics that the source has recorded for this queue. It is None for any other
+    group, and for data before 0.14.0 or from a cluster that records none."""
+
+    def topics_of_queue(self, ids: Mapping[str, str]) -> list[str]:
+        """Return the ids of the topics whose unfinished messages retention must keep for this
+        group. `ids` has those of the source's topics by name."""
+        if not self.settings.get(DEAD_LETTERS):
+            return []
+        read = {each.topic_id for each in self.offsets if self.is_share}
+        if self.queue_topics is None and not read and self.name in ids:
+            return [ids[self.name]]
+        return sorted(read.union(self.queue_topics or ()))
 
 
 class AclBinding(Struct, frozen=True, order=True):

@@ -23,7 +23,8 @@ Modules:
   `security`.
 - `batches` sends many entries in few requests.
 - Operations are in `acls`, `cluster`, `compaction`, `configs`, `delays`, `groups`, `imports`,
-  `offsets`, `pending_operations`, `records`, `tiering`, `topics`, `transactions` and `users`.
+  `offsets`, `pending_operations`, `queues`, `records`, `tiering`, `topics`, `transactions` and
+  `users`.
 - `reader` reads ranges of offsets, without a group, with `fetch_sessions` and `quota_pauses`.
   `ranges` defines ranges of times.
 - `read_ends` decides how long a read of committed records waits for open transactions.

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from metadata.cluster.feature_levels import LEVEL_FEATURE
 from partitions.clients.kafka.client import Client
 from partitions.clients.kafka.routing import ANY, Destination
 from partitions.protocol import wire
@@ -28,3 +29,12 @@ async def describe_quorum(
     wanted = wire.describe_quorum.RequestTopicData(topic_name=topic, partitions=[part])
     request = wire.describe_quorum.DescribeQuorumRequest(topics=[wanted])
     return await client.send(to, request, timeout_s=timeout_s)
+
+
+async def feature_level(client: Client) -> int:
+    """Return the cluster's feature level, or 0 if it has none."""
+    request = wire.api_versions.ApiVersionsRequest(
+        client_software_name="quorate", client_software_version="1"
+    )
+    features = (await client.request(ANY, request, version=3)).finalized_features
+    return next((each.max_version_level for each in features if each.name == LEVEL_FEATURE), 0)

@@ -172,6 +172,12 @@ PERMISSIONS: Final[Mapping[ApiKey, tuple[NeededPermission, ...]]] = {
     ApiKey.ALTER_WISHES: ((Op.ALTER, Kind.CLUSTER),),
     ApiKey.LIST_WISHES: ((Op.DESCRIBE, Kind.CLUSTER), (Op.DESCRIBE, Kind.TOPIC)),
     ApiKey.DESCRIBE_SHARE_PARTITION: ((Op.DESCRIBE, Kind.GROUP), (Op.DESCRIBE, Kind.TOPIC)),
+    ApiKey.ALTER_QUEUE: (
+        (Op.ALTER_CONFIGS, Kind.GROUP),
+        (Op.READ, Kind.TOPIC),
+        (Op.ALTER_CONFIGS, Kind.TOPIC),
+    ),
+    ApiKey.DESCRIBE_QUEUES: ((Op.DESCRIBE_CONFIGS, Kind.GROUP), (Op.DESCRIBE, Kind.TOPIC)),
     ApiKey.DESCRIBE_COMMITTED_SEQUENCE: ((Op.WRITE, Kind.TOPIC),),
     ApiKey.COMPACT_TOPIC: ((Op.ALTER_CONFIGS, Kind.TOPIC),),
     ApiKey.DESCRIBE_COMPACTION: ((Op.DESCRIBE_CONFIGS, Kind.TOPIC),),

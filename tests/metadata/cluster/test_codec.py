@@ -36,6 +36,7 @@ SAMPLES: list[r.Record] = [
     r.PartitionAssigned(uuid(5), 0, 2**63 - 1, (replica(1), replica(2)), 3),
     r.PartitionHistory(uuid(5), 0, 3, (replica(1),), 7),
     r.PartitionRecreated(uuid(5), 0, 9),
+    r.QueueSet("jobs", r.QueueTopics((b"t" * 16,), 2)),
     r.WishSet(r.OperationKind.REPLACE, 3, (4,)),
     r.ConfigSet(r.ConfigResourceType.TOPIC, "t", "retention.ms", None),
     r.ConfigSet(r.ConfigResourceType.BROKER, "", "log.retention.ms", "5"),

@@ -128,14 +128,14 @@ def test_retention_waits_for_the_image() -> None:
         for node in (1, 2, 3):
             cluster.cut_one_way(node, 4)
         observer.start()
-        observer.broker.upkeep.retention_sweep.enforce = lambda: enforced.append(True)
+        observer.broker.upkeep.retention_sweep.enforce = enforced.append
         await cluster.sleep(5 * SECOND_US)
         assert observer.broker.metadata.image.cluster is None
-        assert not enforced
+        assert not any(enforced)
         cluster.heal()
         await caught_up(cluster)
         await cluster.sleep(5 * SECOND_US)
-        assert enforced
+        assert any(enforced)
 
     cluster.run(story())
 

@@ -1,21 +1,20 @@
 """What retention deletes of a queue whose messages are older than a week."""
 
 from contextlib import suppress
+from functools import partial
 
 import pytest
 
 from jepsen.mutants import MUTANTS
+from metadata.cluster.feature_levels import LEVEL_FEATURE, RECORDED_QUEUES
+from metadata.cluster.quorum import controller
+from metadata.cluster.settings.consistency import DEAD_LETTERS
 from partitions.broker.coordinators.groups.coordinators import GroupCoordinators
-from partitions.clients.kafka import (
-    ClientError,
-    CoordinatorDestination,
-    TopicPartition,
-    configs,
-    offsets,
-)
-from partitions.clients.kafka.groups import resets
+from partitions.broker.coordinators.groups.share.state_coordinators import ShareStates
+from partitions.clients.kafka import ClientError, TopicPartition, configs, offsets, queues, topics
+from partitions.clients.kafka.groups import descriptions, resets
 from partitions.clients.kafka.groups.descriptions import GroupProtocol
-from partitions.protocol import wire
+from partitions.clients.kafka.groups.share_consumer import ShareConsumer
 from partitions.protocol.errors import ErrorCode, KafkaError
 from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
@@ -30,19 +29,26 @@ SETTINGS = {
 
 
 class Queue:
-    """Ten messages in the topic `jobs`."""
+    """Ten messages in the topic `jobs`, which is recorded for a group of the same name."""
 
-    def __init__(self, monkeypatch, group="jobs", topic=None, brokers=None, dead_letters="dlq.x"):
+    def __init__(self, monkeypatch, group="jobs", topic=None, brokers=None, is_old=False):
         self.monkeypatch, self.group = monkeypatch, group
+        if is_old:
+            monkeypatch.setattr(controller, "LEVEL_MAX", RECORDED_QUEUES - 1)
         self.cluster = cluster = SimCluster(1, settings=SETTINGS | (brokers or {}))
         cluster.start()
-        self.client = client = cluster.client()
-        cluster.run(client.create_topic("jobs", 1, 3, topic or {}))
-        own = {group: {"errors.deadletterqueue.topic.name": dead_letters}}
-        self.insist(lambda: configs.alter(client, configs.ConfigOwnerType.GROUP, own))
+        self.client = cluster.client()
+        self.fill("jobs", topic)
+        self.set_dead_letters("dlq.x")
+        if group == "jobs":
+            cluster.run(queues.record(self.client, group, ["jobs"]))
+
+    def fill(self, name, settings=None):
+        cluster = self.cluster
+        cluster.run(self.client.create_topic(name, 1, 3, settings or {}))
         batch = build_batch([Record(value=b"x")], base_timestamp=cluster.reactor.wall_ms())
         for _ in range(10):
-            cluster.run(client.produce("jobs", 0, bytes(batch)))
+            cluster.run(self.client.produce(name, 0, bytes(batch)))
 
     def insist(self, attempt):
         async def again():
@@ -53,6 +59,10 @@ class Queue:
 
         return self.cluster.run(again())
 
+    def set_dead_letters(self, topic):
+        own = {self.group: {DEAD_LETTERS: topic}}
+        self.insist(partial(configs.alter, self.client, configs.ConfigOwnerType.GROUP, own))
+
     def finish(self, count):
         starts = {TopicPartition("jobs", 0): count}
         codes = self.insist(
@@ -61,48 +71,134 @@ class Queue:
         assert not any(codes.values())
 
     def delete_group(self):
-        request = wire.delete_groups.DeleteGroupsRequest(groups_names=[self.group])
-        self.insist(lambda: self.client.request(CoordinatorDestination(self.group), request))
+        return self.cluster.run(descriptions.delete(self.client, [self.group]))[self.group]
 
-    def start_after(self, days):
+    def delete_offsets(self):
+        codes = self.cluster.run(resets.forget_topics(self.client, self.group, ["jobs"]))
+        assert codes == {"jobs": 0}
+
+    def set_dead_letters_again(self):
+        self.set_dead_letters("")
+        self.set_dead_letters("dlq.x")
+
+    def create_topic_again(self):
+        self.cluster.run(topics.delete(self.client, "jobs"))
+        self.fill("jobs")
+
+    def upgrade(self):
+        self.cluster.run(self.client.update_features(LEVEL_FEATURE, RECORDED_QUEUES))
+
+    def recorded(self):
+        found = self.cluster.run(queues.recorded(self.client, [self.group]))
+        return list(found[self.group]) if found else None
+
+    def start_after(self, days, name="jobs"):
+        self.cluster.run(self.cluster.sleep(100_000))
         self.monkeypatch.setattr(reactor, "EPOCH_MS", reactor.EPOCH_MS + days * DAY_MS)
 
         async def later():
             await self.cluster.sleep(2_000_000)
-            return await self.client.list_offsets("jobs", 0, offsets.EARLIEST)
+            return await self.client.list_offsets(name, 0, offsets.EARLIEST)
 
         return self.cluster.run(later())
 
 
+def plant(mutant, monkeypatch):
+    if mutant:
+        MUTANTS[mutant].patch(monkeypatch)
+
+
+def silence_coordinators(monkeypatch):
+    def loading(self, group_id):
+        raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "loading")
+
+    def unavailable(self, key, done):
+        done(ErrorCode.COORDINATOR_NOT_AVAILABLE, None)
+
+    monkeypatch.setattr(GroupCoordinators, "find", loading)
+    monkeypatch.setattr(ShareStates, "look", unavailable)
+
+
+@pytest.mark.parametrize("is_old", [False, True])
 @pytest.mark.parametrize("group", ["jobs", "another name"])
-def test_unfinished_messages_stay_until_the_group_is_deleted(group, monkeypatch):
-    queue = Queue(monkeypatch, group)
+def test_unfinished_messages_stay_until_the_group_is_deleted(group, is_old, monkeypatch):
+    queue = Queue(monkeypatch, group, is_old=is_old)
     queue.finish(4)
     assert queue.start_after(6) == 0, "other groups may read what is done"
     assert queue.start_after(2) == 4
     queue.finish(7)
     assert queue.start_after(0) == 7
-    queue.delete_group()
+    assert queue.delete_group() is None
     assert queue.start_after(0) == 10
 
 
-def test_a_queue_that_never_had_a_worker_keeps_all(monkeypatch):
-    assert Queue(monkeypatch).start_after(8) == 0
+@pytest.mark.parametrize(("mutant", "start"), [(None, 0), ("expire-unfinished-messages", 10)])
+def test_a_queue_that_never_had_a_worker_keeps_all(mutant, start, monkeypatch):
+    plant(mutant, monkeypatch)
+    assert Queue(monkeypatch).start_after(8) == start
 
 
-def test_and_would_not_without_the_rule(monkeypatch):
-    MUTANTS["expire-unfinished-messages"].patch(monkeypatch)
-    assert Queue(monkeypatch).start_after(8) == 10
+@pytest.mark.parametrize(("mutant", "start"), [(None, 0), ("overlook-the-topics-of-queues", 10)])
+@pytest.mark.parametrize("joins_first", [False, True])
+def test_a_member_and_a_dead_letter_topic_make_a_queue(joins_first, mutant, start, monkeypatch):
+    plant(mutant, monkeypatch)
+    queue = Queue(monkeypatch, "workers")
+
+    async def join():
+        consumer = ShareConsumer(queue.client, "workers", "member", "jobs", lambda error: None)
+        while not await consumer.fetch(1, 1):
+            pass
+        await consumer.close()
+
+    if joins_first:
+        queue.set_dead_letters("")
+    queue.cluster.run(join())
+    queue.set_dead_letters("dlq.x")
+    assert queue.start_after(8) == start
+
+
+@pytest.mark.parametrize(
+    ("end", "has_worked"),
+    [
+        (Queue.delete_group, False),
+        (Queue.delete_offsets, False),
+        (Queue.delete_offsets, True),
+        (Queue.set_dead_letters_again, False),
+        (Queue.create_topic_again, False),
+        (Queue.create_topic_again, True),
+    ],
+)
+def test_what_ends_a_queue(end, has_worked, monkeypatch):
+    queue = Queue(monkeypatch)
+    if has_worked:
+        queue.finish(4)
+    assert end(queue) is None
+    assert queue.start_after(8) == 10
+    assert queue.recorded() == []
+
+
+def test_and_would_not_without_the_report(monkeypatch):
+    plant("keep-deleted-queues", monkeypatch)
+    queue = Queue(monkeypatch)
+    queue.delete_group()
+    assert queue.start_after(8) == 0
+
+
+def test_a_consumer_group_that_was_in_the_workers_way_ends_nothing(monkeypatch):
+    queue = Queue(monkeypatch)
+    queue.insist(partial(offsets.commit, queue.client, "jobs", {TopicPartition("jobs", 0): 10}))
+    assert queue.delete_group() is None
+    assert queue.start_after(8) == 0
 
 
 @pytest.mark.parametrize(
     "how",
     [
         {"topic": {"retention.ms": str(7 * DAY_MS)}},
+        {"topic": {"retention.ms": str(DAY_MS), "retention.inherited.ms": str(2 * DAY_MS)}},
         {"topic": {"retention.bytes": "0"}},
-        {"brokers": {"log.retention.hours": "168"}},
+        {"brokers": {"log.retention.bytes": "0"}},
         {"brokers": {"unsafe.kafka.defaults": "true"}},
-        {"dead_letters": ""},
         {"group": "of another topic"},
     ],
     ids=str,
@@ -111,14 +207,56 @@ def test_explicit_settings_hold_and_other_topics_are_not_kept(how, monkeypatch):
     assert Queue(monkeypatch, **how).start_after(8) == 10
 
 
-@pytest.mark.parametrize(("mutant", "start"), [(None, 0), ("take-silence-for-no-queue", 10)])
-def test_retention_waits_for_a_coordinator(mutant, start, monkeypatch):
-    def loading(self, group_id):
-        raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "loading")
+@pytest.mark.parametrize(
+    ("mutant", "start"), [(None, 4), ("let-default-retention-expire-messages", 10)]
+)
+@pytest.mark.parametrize("where", ["file", "cluster"])
+def test_the_brokers_retention_deletes_only_finished_messages(where, mutant, start, monkeypatch):
+    plant(mutant, monkeypatch)
+    queue = Queue(monkeypatch, brokers={"log.retention.hours": "24"} if where == "file" else {})
+    if where == "cluster":
+        values = {"": {"log.retention.ms": str(DAY_MS)}}
+        queue.cluster.run(configs.alter(queue.client, configs.ConfigOwnerType.BROKER, values))
+    queue.finish(4)
+    assert queue.start_after(2) == start
 
-    if mutant:
-        MUTANTS[mutant].patch(monkeypatch)
+
+@pytest.mark.parametrize(("mutant", "start"), [(None, 0), ("take-silence-for-no-queue", 10)])
+def test_a_silent_coordinator_holds_back_only_its_queues(mutant, start, monkeypatch):
+    plant(mutant, monkeypatch)
     queue = Queue(monkeypatch)
     queue.finish(4)
-    monkeypatch.setattr(GroupCoordinators, "find", loading)
+    queue.fill("clicks")
+    silence_coordinators(monkeypatch)
     assert queue.start_after(8) == start
+    assert queue.start_after(0, "clicks") == 10
+
+
+@pytest.mark.parametrize(
+    ("group", "finished", "is_deleted", "start"),
+    [("jobs", None, False, 0), ("other", 4, False, 4), ("jobs", 4, True, 10)],
+)
+def test_an_upgrade_records_what_was_kept(group, finished, is_deleted, start, monkeypatch):
+    queue = Queue(monkeypatch, group, is_old=True)
+    if finished:
+        queue.finish(finished)
+    if is_deleted:
+        queue.delete_group()
+    assert queue.start_after(8) == start
+    assert queue.recorded() is None
+    queue.upgrade()
+    assert queue.start_after(0) == start
+    assert queue.recorded() == ([] if is_deleted else ["jobs"])
+    queue.create_topic_again()
+    assert queue.start_after(8) == 10
+
+
+def test_an_upgrade_waits_for_a_silent_coordinator(monkeypatch):
+    queue = Queue(monkeypatch, "other", is_old=True)
+    queue.finish(4)
+    with monkeypatch.context() as patch:
+        silence_coordinators(patch)
+        queue.upgrade()
+        assert (queue.start_after(8), queue.recorded()) == (0, None)
+    queue.start_after(0)
+    assert (queue.start_after(0), queue.recorded()) == (4, ["jobs"])

@@ -74,8 +74,8 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
         boolean(default=True),
         "Whether share groups keep the records that no member has accepted or rejected. A group "
         "without a dead-letter topic then goes on retrying a record that has used up its "
-        "deliveries, instead of archiving it. For a group with one, the default `retention.ms` "
-        "deletes no unfinished record.",
+        "deliveries, instead of archiving it. For a group with one, the brokers' "
+        "`log.retention.ms` deletes no unfinished record.",
         kafka=False,
         kafka_default="false",
     ),

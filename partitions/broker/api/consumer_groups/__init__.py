@@ -14,5 +14,6 @@ request.
     activity           DescribeGroupActivity, with the members' `connections`
     heartbeats         what the heartbeats of consumer, share and streams groups share
     descriptions       what the descriptions of these groups share
+    queue_reports      tells the controller which topics the queues read
     services           what the handlers may use of the broker
 """

@@ -19,7 +19,7 @@ from partitions.broker.api.framework.request_slices import ITEM_COST, RequestSli
 from partitions.broker.coordinators.groups.classic.messages import ClassicGroupState
 from partitions.broker.coordinators.groups.coordinator import GroupCoordinator
 from partitions.broker.coordinators.groups.kinds import Classic, ShareGroupKind
-from partitions.broker.coordinators.groups.queue_retention import mark_deleted
+from partitions.broker.coordinators.groups.unrecorded_queues import mark_deleted
 from partitions.broker.coordinators.runtime.state import Done
 from partitions.broker.security import CLUSTER, Operation, group_resource
 from partitions.protocol.errors import ErrorCode, KafkaError
@@ -191,9 +191,15 @@ async def _delete(
         if refusal := coordinator.delete(group_id, done):
             done(refusal)
 
+    is_share = coordinator.get(group_id, ShareGroupKind) is not None
     error = await _delete_share_states(services, coordinator, group_id, is_awaited)
     if not error:
         error = await Call[ErrorCode](delete) if is_awaited() else ErrorCode.REQUEST_TIMED_OUT
+    # A queue has no group before its first worker, or after a deletion that failed at this step.
+    queues = services.queue_reports
+    is_idle_queue = error is ErrorCode.GROUP_ID_NOT_FOUND and queues.has_topics(group_id)
+    if is_idle_queue or (is_share and not error):
+        error = await queues.end(group_id)
     services.access.audit.changed(context, [(f"group:{group_id}", error.name)])
     result.error_code = error.value
 

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from metadata.rpc import Rpc
 from partitions.broker.api.consumer_groups.connections import MemberConnections
+from partitions.broker.api.consumer_groups.queue_reports import QueueReports
 from partitions.broker.api.framework.leadership import PartitionLeadership
 from partitions.broker.api.framework.response_queue import ResponseQueue
 from partitions.broker.api.framework.services import BaseServices, Partitions
@@ -26,6 +27,7 @@ class GroupServices(BaseServices):
     is_metadata_behind: Callable[[], bool]
     admission: TransactionAdmission
     share_groups: ShareLeader
+    queue_reports: QueueReports
     quotas: ClientQuotas
     partitions: Partitions
     leadership: PartitionLeadership

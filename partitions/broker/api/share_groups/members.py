@@ -53,7 +53,9 @@ def heartbeat(
         has_request_quota=has_request_quota(services, context),
     )
     topics = VisibleTopics(services, context)
-    return HEARTBEATS.answer(services.groups.find(group_id), group_id, said, topics, _fill)
+    answer = HEARTBEATS.answer(services.groups.find(group_id), group_id, said, topics, _fill)
+    services.queue_reports.check(group_id)
+    return answer
 
 
 def _fill(response: beats.ShareGroupHeartbeatResponse, answer: HeartbeatAnswer) -> None:

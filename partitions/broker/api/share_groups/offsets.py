@@ -7,7 +7,7 @@ for their high watermarks.
 """
 
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import partial
 
 from metadata.cluster.image import Topic
@@ -264,6 +264,10 @@ class _Change[R]:
             go_on = guarded(self._context, caught_up)
             services.share_state_topic.ensure(lambda: services.catch_up(go_on))
 
+    def run(self, work: Coroutine[object, None, None]) -> None:
+        """Make the response wait for `work`."""
+        run_part(self._context, self._gather, work)
+
     def answer(self, body: R) -> Answer[R]:
         """Return the possibly pending response to a request that alters or deletes share group
         offsets. `body` is sent once all its topics or partitions have their results, or at the
@@ -330,6 +334,7 @@ def alter(
     change = _Change[altering.AlterShareGroupOffsetsResponse](services, context, group_id)
 
     def begin(error: ErrorCode) -> None:
+        services.queue_reports.check(group_id)
         for wanted, answer in zip(request.topics, answers, strict=True):
             topic, refused = _readable(services, context, wanted.topic_name)
             answer.topic_id = NO_TOPIC_ID if topic is None else topic.topic_id
@@ -404,7 +409,9 @@ def delete(
     """Delete the share group's state for the named topics. If it reads them again, it starts like a
     new group."""
     coordinator = find_coordinator(services, context, request.group_id, Operation.DELETE)
-    if coordinator.get(request.group_id, ShareGroupKind) is None:
+    queues = services.queue_reports
+    has_group = coordinator.get(request.group_id, ShareGroupKind) is not None
+    if not (has_group or queues.has_topics(request.group_id)):
         raise ShareGroupKind.missing(request.group_id)
     _check_empty(coordinator, request.group_id)
     answers = [
@@ -415,7 +422,15 @@ def delete(
     ]
     change = _Change[deleting.DeleteShareGroupOffsetsResponse](services, context, request.group_id)
 
+    async def end_queue(topic_id: bytes, done: Done, error: ErrorCode) -> None:
+        done(error or await queues.end(request.group_id, [topic_id]))
+
+    def deleted(topic_id: bytes, done: Done, error: ErrorCode) -> None:
+        change.run(end_queue(topic_id, done, error))
+
     def begin(error: ErrorCode) -> None:
+        if error is ErrorCode.GROUP_ID_NOT_FOUND and not has_group:
+            error = ErrorCode.NONE  # It is a queue that no worker has joined yet.
         for answer in answers:
             topic, refused = _readable(services, context, answer.topic_name)
             done = change.expect(answer, answer.topic_name)
@@ -425,7 +440,8 @@ def delete(
             answer.topic_id, numbers = topic.topic_id, range(len(topic.partitions))
             keys = [ShareKey(request.group_id, topic.topic_id, number) for number in numbers]
             delete_each = partial(services.share_groups.states.delete_each, keys)
-            change.slices.run(ITEM_COST * len(keys), partial(change.write, delete_each, done))
+            then = partial(deleted, topic.topic_id, done)
+            change.slices.run(ITEM_COST * len(keys), partial(change.write, delete_each, then))
 
     def forget(group: ShareGroup) -> None:
         group.forget_topics(_sizes(services, context, [each.topic_name for each in answers]))

@@ -18,8 +18,9 @@ The modules serve all kinds:
   or a restore. Share groups commit no offsets.
 - `first_sizes` tells added partitions from others, and `idle_offsets` chooses the offsets that go
   when space is needed.
-- `queue_retention` finds the records that retention must keep for queues, and `share_topics`
-  asks a share group's coordinator for its topics.
+- `queue_retention` finds the records that retention must keep for queues. `queue_index` looks up
+  their topics, and `unrecorded_queues` those of queues from before feature level 13.
+- `share_topics` asks a share group's coordinator for its topics.
 - `epochs` decides when a group's epoch starts again.
 - `rebalances` logs why groups rebalance, and `settings` has the broker's settings for groups.
 """

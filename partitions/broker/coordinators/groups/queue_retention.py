@@ -1,47 +1,31 @@
 """Finds the first record of a partition that a queue has not finished, for retention to keep.
 
-A queue is a topic and a share group that reads it and has a dead-letter topic. Until a worker
-joins, there is no group, but only its settings. They count for the topic of the group's name.
-Settings also outlive their group, so its deletion leaves a marker (`mark_deleted`).
-
-A broker asks only when the default `retention.ms` would delete something. Without an answer,
-nothing is deleted by age until the next check.
+The metadata says which queues read a topic (`metadata.cluster.decisions.queues`), and their share
+coordinators how far they have got. So a coordinator that is away holds back only those topics.
 """
 
-from collections.abc import Callable, Mapping, Sequence
-from functools import partial
-from typing import Final, NamedTuple
+from collections.abc import Callable, Container, Mapping
+from typing import Final
 
 from metadata.cluster.image import MetadataImage
-from metadata.cluster.live_settings import LiveSettings
-from metadata.cluster.records import ConfigResource, ConfigResourceType
+from partitions.broker.coordinators.groups.queue_index import QueueIndex
 from partitions.broker.coordinators.groups.share.state_coordinators import ShareStates
-from partitions.broker.coordinators.groups.share.state_records import (
-    NO_OFFSET,
-    ShareKey,
-    ShareSnapshot,
-)
-from partitions.broker.coordinators.groups.share_topics import ShareGroupTopics, TopicsOfGroup
+from partitions.broker.coordinators.groups.share.state_records import ShareKey
+from partitions.broker.coordinators.groups.share_topics import ShareGroupTopics
+from partitions.broker.coordinators.groups.unrecorded_queues import guess_topics, stored_state
 from partitions.broker.replicas.interface import Replica
-from partitions.protocol.errors import ErrorCode, KafkaError
-from partitions.protocol.internal_topics import SHARE_GROUP_STATE
+from partitions.broker.replicas.partition_retention import Hold, HoldReason
+from partitions.protocol.errors import KafkaError
 from raftlog.logs import get_logger
 from raftlog.seams import Reactor
-from raftlog.tasks import Call, Task, sleep
+from raftlog.tasks import Task, sleep
 from raftlog.time_slices import slices
 
 log = get_logger()
 
-MARKER_EPOCH: Final = 0
-"""The leader epoch of the state that marks a deleted group. Real leaders have higher ones."""
-SLICE = 50
+SLICE: Final = 50
 """Other work runs after this many groups or partitions, since some need no waiting."""
-_DEAD_LETTER_TOPIC: Final = "errors.deadletterqueue.topic.name"
-
-
-class _Reader(NamedTuple):
-    group_id: str
-    exists: bool
+_OnHold = Callable[[Hold | None], None]
 
 
 class QueueRetention:
@@ -51,33 +35,31 @@ class QueueRetention:
         self,
         *,
         reactor: Reactor,
-        live: LiveSettings,
+        is_enabled: bool,
         image: Callable[[], MetadataImage],
+        index: QueueIndex,
         group_topics: ShareGroupTopics,
         states: ShareStates,
+        stuck_dead_letters: Callable[[], Container[ShareKey]],
     ) -> None:
+        """`is_enabled` is `group.share.keep.unfinished.records`."""
         self._reactor = reactor
-        self._live = live
+        self._is_enabled = is_enabled
         self._image = image
+        self._index = index
         self._group_topics = group_topics
         self._states = states
-        self._is_enabled = live.switch("group.share.keep.unfinished.records")
-        self._configs: Mapping[ConfigResource, Mapping[str, str]] = {}
-        self._group_ids: list[str] = []
-        """The groups that have a dead-letter topic in `_configs`."""
-        self._asked: dict[Replica, Callable[[int], None]] = {}
+        self._stuck_dead_letters = stuck_dead_letters
+        self._asked: dict[Replica, _OnHold] = {}
         self._is_running = False
 
     def may_keep(self, replica: Replica) -> bool:
-        """Return whether a queue could keep records of this partition: the cluster has one, and
-        nobody has chosen the topic's `retention.ms`."""
-        is_explicit = "retention.ms" in self._image().topic_config(replica.topic) or any(
-            "log.retention.ms" in layer for layer in self._live.layers()
-        )
-        return self._is_enabled and not is_explicit and bool(self._queue_groups())
+        """Return whether a queue could keep records of this partition."""
+        index = self._index
+        return self._is_enabled and bool(index.readers(replica.topic_id) or index.unrecorded())
 
-    def ask(self, replica: Replica, done: Callable[[int], None]) -> None:
-        """Call `done` later with the first offset that queues need, unless that is unknown."""
+    def ask(self, replica: Replica, done: _OnHold) -> None:
+        """Call `done` later with the hold of the queue that is furthest behind, if there is any."""
         self._asked[replica] = done
         self._start()
 
@@ -90,105 +72,59 @@ class QueueRetention:
         self._is_running = False
         self._start()
 
-    def _queue_groups(self) -> list[str]:
-        if (configs := self._image().configs) is not self._configs:
-            self._configs = configs
-            self._group_ids = [
-                resource.name
-                for resource, own in configs.items()
-                if resource.type is ConfigResourceType.GROUP and own.get(_DEAD_LETTER_TOPIC)
-            ]
-        return self._group_ids
-
     async def _answer_all(self) -> None:
-        failure = None
-        try:
-            readers = await self._readers()
-        except KafkaError as error:
-            self._asked.clear()
-            _warn(error)
-            return
+        silent: dict[str, KafkaError] = {}
+        guessed = await self._readers(silent)
         asked, self._asked = self._asked, {}
+        if silent:  # That queue could read any topic.
+            guessed = {replica.topic_id: list(silent) for replica in asked}
+        stuck = self._stuck_dead_letters()
         for some in slices(asked.items(), SLICE):
             for replica, done in some:
-                try:
-                    own = readers.get(replica.topic_id, ())
-                    firsts = [await self._first_unfinished(each, replica) for each in own]
-                except KafkaError as error:
-                    failure = error
-                else:
-                    done(min(firsts, default=replica.high_watermark))
+                topic_id = replica.topic_id
+                groups = {*self._index.readers(topic_id), *guessed.get(topic_id, ())}
+                holds = [await self._hold(each, replica, silent, stuck) for each in sorted(groups)]
+                done(min(holds, key=lambda hold: hold.offset, default=None))
             await sleep(self._reactor, 0)
-        if failure is not None:
-            _warn(failure)
-
-    async def _readers(self) -> dict[bytes, list[_Reader]]:
-        """Return the groups with a dead-letter topic, by the ids of the topics that they read."""
-        found: dict[bytes, list[_Reader]] = {}
-        for some in slices(self._queue_groups(), SLICE):
-            for group_id in some:
-                topic_ids = await self._topics_of(group_id)
-                named = self._image().topic(group_id)
-                for topic_id in topic_ids or ([] if named is None else [named.topic_id]):
-                    found.setdefault(topic_id, []).append(_Reader(group_id, topic_ids is not None))
-            await sleep(self._reactor, 0)
-        return found
-
-    async def _topics_of(self, group_id: str) -> Sequence[bytes] | None:
-        """Return the ids of a share group's topics, or None if there is no such group."""
-        found = await Call[TopicsOfGroup](partial(self._group_topics.ask, group_id))
-        if not found.is_known:
-            text = f"the coordinator of the group {group_id} does not answer"
-            raise KafkaError(found.error, text)
-        return None if found.error else found.ids
-
-    async def _first_unfinished(self, reader: _Reader, replica: Replica) -> int:
-        if reader.exists:
-            stored = await self._state(
-                ShareKey(reader.group_id, replica.topic_id, replica.partition)
+        for error in list(silent.values())[:1]:
+            log.warning(
+                "retention by age waits, because a queue may need the records",
+                reason=error.message,
+                error=error.code.name,
             )
-            return 0 if stored is None else max(0, stored.surviving(replica.histories).state.start)
-        stored = await self._state(ShareKey(reader.group_id, replica.topic_id, 0))
-        is_deleted = stored is not None and _is_marker(stored)
-        return replica.high_watermark if is_deleted else 0
 
-    async def _state(self, key: ShareKey) -> ShareSnapshot | None:
-        if self._image().topic(SHARE_GROUP_STATE) is None:
-            return None
-        error, stored = await Call[tuple[ErrorCode, ShareSnapshot | None]](
-            lambda done: self._states.look(key, lambda error, stored: done((error, stored)))
-        )
-        if error not in (ErrorCode.NONE, ErrorCode.POLICY_VIOLATION):
-            raise KafkaError(error, f"the state of the share group {key.group_id} is out of reach")
-        return stored
+    async def _readers(self, silent: dict[str, KafkaError]) -> Mapping[bytes, list[str]]:
+        """Return the queues that are not recorded yet, by the ids of their topics. Stop at one
+        whose coordinator does not answer, and add it to `silent`."""
+        readers: dict[bytes, list[str]] = {}
+        for some in slices(self._index.unrecorded(), SLICE):
+            for group in some:
+                try:
+                    ids = await guess_topics(self._image, self._group_topics, self._states, group)
+                except KafkaError as error:
+                    silent[group] = error
+                    return readers
+                for topic_id in ids:
+                    readers.setdefault(topic_id, []).append(group)
+            await sleep(self._reactor, 0)
+        return readers
 
-
-def _warn(error: KafkaError) -> None:
-    log.warning(
-        "retention by age waits, because a queue may need the records",
-        reason=error.message,
-        error=error.code.name,
-    )
-
-
-async def mark_deleted(image: MetadataImage, states: ShareStates, group_id: str) -> ErrorCode:
-    """Store that a queue's group is being deleted, after all its states are.
-
-    The marker is a state without a start offset in partition 0 of the topic of the group's name. A
-    new group of that name replaces it, and it goes with the topic.
-    """
-    topic = image.topic(group_id)
-    own = image.config(ConfigResource(ConfigResourceType.GROUP, group_id))
-    if topic is None or not own.get(_DEAD_LETTER_TOPIC) or not image.topic(SHARE_GROUP_STATE):
-        return ErrorCode.NONE
-    key = ShareKey(group_id, topic.topic_id, 0)
-    error = await Call[ErrorCode](
-        lambda done: states.read(key, MARKER_EPOCH, (), lambda error, _: done(error))
-    )
-    # A full coordinator must let groups be deleted, and a leader may have read the state again.
-    is_refused = error in (ErrorCode.POLICY_VIOLATION, ErrorCode.FENCED_LEADER_EPOCH)
-    return ErrorCode.NONE if is_refused else error
-
-
-def _is_marker(stored: ShareSnapshot) -> bool:
-    return stored.state.start == NO_OFFSET and stored.leader_epoch == MARKER_EPOCH
+    async def _hold(
+        self,
+        group: str,
+        replica: Replica,
+        silent: dict[str, KafkaError],
+        stuck: Container[ShareKey],
+    ) -> Hold:
+        """Return what a queue keeps. One in `silent` is not asked again, because each attempt would
+        delay the other queues."""
+        key = ShareKey(group, replica.topic_id, replica.partition)
+        if group in silent:
+            return Hold(HoldReason.COORDINATOR, 0, group)
+        try:
+            stored = await stored_state(self._image(), self._states, key)
+        except KafkaError as error:
+            silent[group] = error
+            return Hold(HoldReason.COORDINATOR, 0, group)
+        start = 0 if stored is None else max(0, stored.surviving(replica.histories).state.start)
+        return Hold(HoldReason.DEAD_LETTERS if key in stuck else HoldReason.QUEUE, start, group)

@@ -863,15 +863,18 @@ class PartitionLog:
         return bool(self._garbage or self.compacted.garbage()) or is_due
 
     @only_reads
-    def retention_target(self, now_ms: int, high_watermark: int, aged_end: int = 0) -> int | None:
-        """Return the log start offset that retention calls for, or None for no change.
+    def retention_target(
+        self, now_ms: int, high_watermark: int, aged_end: int = 0, limits: LogConfig | None = None
+    ) -> int | None:
+        """Return the log start offset that retention calls for, or None for no change. `limits`
+        takes the place of the log's own settings.
 
         Nothing is deleted here: the leader proposes an entry that moves the log start there. The
         replica has had the records below `aged_end` for longer than `retention.ms`.
         """
         if self.is_restoring:
             return None
-        config, start = self.config, self.log_start_offset
+        config, start = limits or self.config, self.log_start_offset
         if self.tier.segments:
             local = self.files_after(self.tier.end)
             return retention.tiered_retention_target(

@@ -60,9 +60,9 @@ async def groups_to_restore(
             elif is_renamed:
                 unused.add(topic.id)
                 findings.append(notice(FindingKind.GROUP_ACTIVE, group.name, topic=topic.name))
-        groups.append(
-            replace(group, offsets=[e for e in group.offsets if e.topic_id not in unused])
-        )
+        offsets = [each for each in group.offsets if each.topic_id not in unused]
+        of_queue = [each for each in group.queue_topics or () if each not in unused]
+        groups.append(replace(group, offsets=offsets, queue_topics=of_queue))
     if obstacles:
         raise CopyRefused(
             f"the members of group {some_of(obstacles)} would read "

@@ -28,8 +28,8 @@ from partitions.protocol.internal_topics import CONSUMER_OFFSETS
 def plan_groups(plan: RestorePlan) -> tuple[list[CopiedGroup], list[CopyFinding]]:
     """Return the consumer and share groups to restore, and the findings about their offsets.
 
-    If the user restores only some topics, a group is included if it has offsets in one of them, or
-    has the same name as one, as the share group of a work queue does.
+    If the user restores only some topics, a group is included if it has offsets in one of them, is
+    the queue of one, or has the same name as one.
     """
     base = plan.points.base
     supplied: dict[int, tuple[RecoveryPoint, set[str]]] = {base.index: (base, set())}
@@ -44,17 +44,25 @@ def plan_groups(plan: RestorePlan) -> tuple[list[CopiedGroup], list[CopyFinding]
             lacking = [str(fault) for fault in point.faults if fault.topic == CONSUMER_OFFSETS]
             findings += [difference(FindingKind.NOT_SAVED, what=text) for text in lacking]
         names = {plan.sources[topic_id].topic.name for topic_id in ids}
+        by_name = {topic.name: topic.id for topic in point.description.topics}
         for group in point.description.groups:
             own = [each for each in group.offsets if each.topic_id in ids]
+            of_queue = [each for each in group.topics_of_queue(by_name) if each in ids]
             if group.is_share:
                 own += _in_added_partitions(plan, {each.topic_id for each in own})
-            if own or group.name in names or is_whole:
+            if own or of_queue or group.name in names or is_whole:
                 kept, about = _within(plan, group, own)
                 findings += about
                 known = found.get(group.name)
                 offsets = [*known.offsets, *kept] if known else kept
                 is_share = group.is_share if own or not known else known.is_share
-                found[group.name] = replace(known or group, is_share=is_share, offsets=offsets)
+                of_queue += (known.queue_topics or []) if known else []
+                found[group.name] = replace(
+                    known or group,
+                    is_share=is_share,
+                    offsets=offsets,
+                    queue_topics=of_queue or None,
+                )
     for interval in plan.intervals():
         _add_first_offsets(found, interval)
     return list(found.values()), findings
@@ -103,16 +111,23 @@ def _add_first_offsets(groups: dict[str, CopiedGroup], interval: Interval) -> No
                 starts[at] = old.end if old else span.start
     created = {topic.name for topic in seen if topic.id not in before.copies}
     earlier = {group.name: group for group in before.description.groups}
+    by_name = {topic.name: topic.id for topic in after.description.topics}
+    new_ids = {by_name[name] for name in created}
     for later in after.description.groups:
         known = earlier.get(later.name, later)
         if known.offsets and known.is_share != later.is_share:
             continue
-        group = groups.get(later.name) or replace(known, offsets=[])
+        group = groups.get(later.name) or replace(known, offsets=[], queue_topics=None)
         lacking = offsets_in(later, topics).keys() - offsets_in(group, topics).keys()
         added = [CopiedOffset(*at, starts[at]) for at in sorted(lacking) if at in starts]
-        if added or later.name in created:
-            offsets = [*group.offsets, *added]
-            groups[later.name] = replace(group, is_share=later.is_share, offsets=offsets)
+        of_queue = new_ids.intersection(later.topics_of_queue(by_name))
+        if added or of_queue or later.name in created:
+            groups[later.name] = replace(
+                group,
+                is_share=later.is_share,
+                offsets=[*group.offsets, *added],
+                queue_topics=sorted(of_queue.union(group.queue_topics or ())) or None,
+            )
 
 
 def offsets_in(group: CopiedGroup, ids: Collection[str]) -> dict[SourcePartition, CopiedOffset]:

@@ -10,6 +10,7 @@ settings        decides which settings a target gets
 state           writes settings, ACLs, quotas and users
 protection      finds the topics that are more open in the target than in the source
 groups          writes the offsets of consumer and share groups
+queues          records which queue reads which topic
 journal         records in the target what a mirror has written there
 delay_topics    copies the delivery state of delay topics
 registry_topic  finds the schema registry's topic

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from metadata.cluster.acls import AclFilter
 from metadata.cluster.settings import TOPIC_CONFIGS, ConfigSource
+from metadata.cluster.settings.consistency import DEAD_LETTERS
 from metadata.cluster.settings.delays import DELAY_TARGET
 from metadata.cluster.settings.kinds import CopyPolicy, kind_of
 from partitions.clients.copy.cluster import delay_topics
@@ -46,6 +47,7 @@ from partitions.clients.kafka import (
     configs,
     delays,
     offsets,
+    queues,
     results,
 )
 from partitions.clients.kafka import users as credentials
@@ -205,6 +207,7 @@ async def with_entries(
     groups = {each.name: replace(each, settings={}) for each in found.groups if each.offsets}
     for name, own in (read[CopySubject.GROUP_SETTING] or {}).items():
         groups[name] = replace(groups.get(name, CopiedGroup(name)), settings=own)
+    groups |= await _with_queue_topics(client, groups, found.topics)
     return replace(
         found,
         groups=[groups[name] for name in sorted(groups)],
@@ -216,6 +219,23 @@ async def with_entries(
         omitted=list(dict.fromkeys(omitted)),
         unseen=[subject for subject in reads if read[subject] is None],
     )
+
+
+async def _with_queue_topics(
+    client: Client, groups: Mapping[str, CopiedGroup], topics: Sequence[SourceTopic]
+) -> dict[str, CopiedGroup]:
+    """Return the groups that have a dead-letter topic, each with its topics among `topics`."""
+    names = [name for name, group in groups.items() if group.settings.get(DEAD_LETTERS)]
+    recorded = await queues.recorded(client, names)
+    ids = {topic.name: topic.id for topic in topics}
+    copied, found = set(ids.values()), {}
+    for name in names:
+        group = replace(groups[name], queue_topics=None)
+        if name in recorded:
+            own = {topic_id.hex() for topic_id in recorded[name].values()}
+            group = replace(group, queue_topics=sorted(own & copied))
+        found[name] = replace(group, queue_topics=group.topics_of_queue(ids))
+    return found
 
 
 async def _with_hidden(

@@ -5,7 +5,7 @@ from typing import Final
 
 from metadata.cluster.settings import TOPIC_CONFIGS, ConfigDef
 from metadata.cluster.settings.errors import InvalidConfig
-from metadata.cluster.settings.topics import RETENTION_BASIS
+from metadata.cluster.settings.topics import INHERITED_RETENTION, RETENTION_BASIS
 from partitions.clients.copy.model import SourceTopic
 
 THROTTLED_REPLICAS: Final = (
@@ -64,6 +64,9 @@ def of_topic(topic: SourceTopic, defaults: Mapping[str, str]) -> dict[str, str]:
         and name != RETENTION_BASIS
         and not is_same(name, value, defaults.get(name))
     }
+    if differing.get("retention.ms", "-1") != "-1":
+        # As the topic's own value, it would delete the unfinished messages of queues.
+        differing[INHERITED_RETENTION] = differing["retention.ms"]
     return differing | topic.settings
 
 

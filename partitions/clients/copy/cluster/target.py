@@ -11,9 +11,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from metadata.cluster.feature_levels import RECORDED_QUEUES
 from metadata.cluster.settings import ConfigSource, topic_definition
 from metadata.cluster.settings.consistency import DEAD_LETTER_PREFIX, DEAD_LETTERS
 from metadata.cluster.settings.delays import DELAY_TARGET
+from metadata.cluster.settings.topics import INHERITED_RETENTION
 from partitions.clients.copy import refusals
 from partitions.clients.copy.batches import read_chunk
 from partitions.clients.copy.cluster import (
@@ -28,6 +30,7 @@ from partitions.clients.copy.cluster.copy_states import CopyState, RestoreScope
 from partitions.clients.copy.cluster.current_broker import latest_metadata
 from partitions.clients.copy.cluster.groups import GroupWriter, Offsets
 from partitions.clients.copy.cluster.journal import MirrorJournal
+from partitions.clients.copy.cluster.queues import QueueWriter
 from partitions.clients.copy.cluster.security import refusal
 from partitions.clients.copy.cluster.state import StateWriter
 from partitions.clients.copy.comparison import CopyComparison, compare
@@ -55,6 +58,7 @@ from partitions.clients.kafka import (
     Client,
     ClientError,
     TopicPartition,
+    cluster,
     configs,
     delays,
     imports,
@@ -121,6 +125,9 @@ class ClusterTarget:
             client, journal, acting=acting, differs=self.differs, in_use=in_use
         )
         self._groups = GroupWriter(client, self.state, self.phase)
+        self._queues = QueueWriter(client, self.state)
+        self._marks_inherited = False
+        """Whether the cluster's feature level allows `retention.inherited.ms`."""
         self._recheck_s = 0.0
         self._is_rechecking = False
         self._topics: dict[str, SourceTopic] = {}
@@ -352,6 +359,8 @@ class ClusterTarget:
         accept = [ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.TOPIC_ALREADY_EXISTS]
         response = await topics.request_with_minimum(self._client, request, accept, idempotent=True)
         self._minimum_factor = trial.replication_factor
+        if not self._marks_inherited:
+            self._marks_inherited = await cluster.feature_level(self._client) >= RECORDED_QUEUES
         entries = [entry for topic in response.topics for entry in topic.configs or ()]
         describe = wire.describe_cluster.DescribeClusterRequest(include_fenced_brokers=True)
         brokers = len((await self._client.request(CONTROLLER, describe)).brokers)
@@ -360,6 +369,8 @@ class ClusterTarget:
     def settings_of(self, topic: SourceTopic, defaults: Mapping[str, str]) -> dict[str, str]:
         """Return the settings for a topic's copy, and report those that are left out."""
         wanted = settings.of_topic(topic, defaults)
+        if not self._marks_inherited:
+            wanted.pop(INHERITED_RETENTION, None)
         return self.state.accepted(f"topic {topic.name}", wanted, topic_definition)
 
     def replicas_of(self, topic: SourceTopic, brokers: int) -> int:
@@ -480,6 +491,7 @@ class ClusterTarget:
         """
         self.state.forget()
         self._groups.forget()
+        self._queues.forget()
         self._delay_states = {}
         partitions = [p for t in self._topics.values() for p, _ in t.spans() if p in positions]
         for some in pages(partitions, 1000):
@@ -638,6 +650,7 @@ class ClusterTarget:
         await self.state.group_settings(source)
         offsets_by_group = [(group, self._offsets(group, positions)) for group in source.groups]
         await self._groups.write(offsets_by_group)
+        await self._queues.write(source, {id: each.name for id, each in self._topics.items()})
         counts = len(source.users), len(source.quotas), len(source.acls)
         self.phase.begin("writing {:,} credentials, {:,} quotas and {:,} ACLs".format(*counts))
         await self.state.security(source)

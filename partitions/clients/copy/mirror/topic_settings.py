@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from msgspec import json
 
 from metadata.cluster.settings import TOPIC_CONFIGS
+from metadata.cluster.settings.topics import INHERITED_RETENTION
 from partitions.clients.copy.cluster import settings
 from partitions.clients.copy.cluster.journal import TOPIC_SETTINGS, MirrorJournal
 from partitions.clients.copy.model import SourceTopic
@@ -34,7 +35,8 @@ class TopicSettings:
             key: f"topic {topic.name}: {key} stays {own.get(key, 'unset')}, as it is in this "
             f"cluster; the source has {theirs.get(key, 'none')}"
             for key in sorted(self.foreign(topic, own))
-            if (settings.follows_source(key) or key in topic.settings)
+            if key != INHERITED_RETENTION  # It goes when an operator sets `retention.ms`.
+            and (settings.follows_source(key) or key in topic.settings)
             and not _is_same(key, own.get(key), theirs.get(key))
         }
 

@@ -7,12 +7,13 @@ from functools import partial
 from typing import Final
 
 from metadata.cluster.feature_levels import DELAY_TOPICS
+from metadata.cluster.settings.consistency import DEAD_LETTERS
 from metadata.cluster.settings.delays import DELAY_TARGET
 from metadata.cluster.settings.errors import InvalidConfig
 from metadata.cluster.settings.retention import deletes_more
 from metadata.cluster.settings.table import group_definition, topic_definition
 from metadata.input.text import hint
-from partitions.clients.kafka import ANY, Client, ClientError, topics
+from partitions.clients.kafka import ANY, Client, ClientError, queues, topics
 from partitions.clients.kafka.configs import ConfigOwnerType
 from partitions.clients.tools.admin import configs, delays, growth, two_replicas
 from partitions.clients.tools.admin.cluster_description import levels
@@ -91,6 +92,24 @@ class TopicComparison:
         yield from self._stage("groups", declared.groups, self._of_group)
         for depth, some in enumerate(_by_depth(declared.topics)):
             yield from self._stage(f"topics {depth}", some, self._of_topic)
+        yield from self._recording_queues()
+
+    def _recording_queues(self) -> Iterator[ApplyStep]:
+        """Yield the steps that record the topic of each queue, so that retention spares it.
+
+        Such a step is only listed if the queue's topic and settings exist already.
+        """
+        groups = self._declared.groups
+        recorded = complete(queues.recorded(self._client, [each.name for each in groups]))
+        for group in groups:
+            name = group.name
+            record = partial(queues.record, self._client, name, [name])
+            own = self._own.get(ConfigOwner(GROUP, name), {})
+            if name not in self._present or not own.get(DEAD_LETTERS):
+                yield ApplyStep(group.location, [], record, stage="queues")
+            elif name in recorded and name not in recorded[name]:
+                row = Difference("queue", name, "set", "topic", None, name)
+                yield ApplyStep(group.location, [row], record, stage="queues")
 
     def _stage[D: DeclaredSettings](
         self, stage: str, some: Sequence[D], plan: Callable[[D], Awaitable[list[ApplyStep]]]

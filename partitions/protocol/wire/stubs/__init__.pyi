@@ -8,6 +8,7 @@ from . import alter_client_quotas as alter_client_quotas
 from . import alter_configs as alter_configs
 from . import alter_partition as alter_partition
 from . import alter_partition_reassignments as alter_partition_reassignments
+from . import alter_queue as alter_queue
 from . import alter_replica_log_dirs as alter_replica_log_dirs
 from . import alter_share_group_offsets as alter_share_group_offsets
 from . import alter_user_scram_credentials as alter_user_scram_credentials
@@ -51,6 +52,7 @@ from . import describe_groups as describe_groups
 from . import describe_health as describe_health
 from . import describe_log_dirs as describe_log_dirs
 from . import describe_producers as describe_producers
+from . import describe_queues as describe_queues
 from . import describe_quorum as describe_quorum
 from . import describe_room_state as describe_room_state
 from . import describe_share_group_offsets as describe_share_group_offsets

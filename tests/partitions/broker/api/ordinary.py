@@ -122,6 +122,8 @@ def _own_requests(m: Any) -> dict[int, Any]:
         21003: lambda: m.ResumeTieringRequest(topic="t", stop_id="shown"),
         21060: lambda: m.AlterWishesRequest(action="refill", broker_id=1),
         21061: lambda: m.ListWishesRequest(),  # noqa: PLW0108
+        21095: lambda: m.AlterQueueRequest(group_id="shares", added_topics=["t"]),
+        21096: lambda: m.DescribeQueuesRequest(group_ids=["shares"]),
         21090: lambda: m.DescribeSharePartitionRequest(group_id="shares", topic="t"),
         21091: lambda: m.DescribeCommittedSequenceRequest(topic="t", producer_id=7),
         21004: lambda: m.CompactTopicRequest(topic="t"),

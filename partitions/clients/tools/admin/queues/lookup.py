@@ -10,7 +10,7 @@ from metadata.cluster.acls import AclOperation
 from metadata.cluster.settings import ConfigSource
 from metadata.cluster.settings.delays import DELAY_PREFIX
 from metadata.input.partition_names import shortened
-from partitions.clients.kafka import Client, ClientError, authorized, configs, results
+from partitions.clients.kafka import Client, ClientError, authorized, configs, queues, results
 from partitions.clients.kafka.groups import progress
 from partitions.clients.kafka.groups.descriptions import (
     GroupProtocol,
@@ -108,8 +108,10 @@ async def all_queues(
         listed, _ = await list_groups(client)
     shared = {each.group for each in listed if each.type == GroupProtocol.SHARE}
     by_group = await dead_letter_topics(client, {*shared, *topics})
-    read = {group: {group} for group in by_group}
-    asked = {group: topics_read_by(client, group) for group in sorted(shared & by_group.keys())}
+    recorded = await queues.recorded(client, by_group)
+    read = {group: set(recorded.get(group, [group])) for group in by_group}
+    unrecorded = sorted((shared & by_group.keys()) - recorded.keys())
+    asked = {group: topics_read_by(client, group) for group in unrecorded}
     read |= results(await client.gather(asked, until_error=True))
     pairs = sorted((topic, group) for group in read for topic in read[group] if topic in topics)
     readers = Counter(topic for topic, _ in pairs)
@@ -171,14 +173,14 @@ async def _find(
     chosen = _named_group(name)
     dead_letter_topic = configured = by_group.get(chosen)
     if dead_letter_topic is None and not group:
-        queues = []
+        readers = []
         if ConfigSource.DYNAMIC_GROUP not in await _setting_sources(client, topic):
-            queues = await readers_of(topic)
-        if len(queues) > 1:
-            names = ", ".join(each.name for each in queues)
+            readers = await readers_of(topic)
+        if len(readers) > 1:
+            names = ", ".join(each.name for each in readers)
             raise Invalid(f"several groups consume {topic}: name one of {names}")
-        if queues:
-            return queues[0]
+        if readers:
+            return readers[0]
         dead_letter_topic = PREFIX + topic
     if dead_letter_topic is None and not await hides_settings(client, chosen):
         raise NotFound(f"no such queue: {name}", "`quorate queue list` lists the queues")

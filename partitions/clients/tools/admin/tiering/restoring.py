@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from metadata.cluster.acls import AclOperation
-from metadata.cluster.feature_levels import ARRIVALS, LEVEL_FEATURE, TIERING_UPKEEP
+from metadata.cluster.feature_levels import ARRIVALS, TIERING_UPKEEP
 from metadata.cluster.settings.definition import STORED_BYTES_MAX
 from metadata.cluster.settings.tiering import (
     ENABLE,
@@ -23,7 +23,6 @@ from metadata.cluster.settings.topics import BY_TIMESTAMP, RETENTION_BASIS
 from partitions.clients.copy.cluster.settings import follows_source
 from partitions.clients.kafka import (
     ALL_ERRORS,
-    ANY,
     Client,
     ClientError,
     TopicPartition,
@@ -31,6 +30,7 @@ from partitions.clients.kafka import (
     configs,
     topics,
 )
+from partitions.clients.kafka.cluster import feature_level
 from partitions.clients.kafka.configs import ConfigOwnerType
 from partitions.clients.tools.admin.connecting import doing
 from partitions.clients.tools.admin.tiering.states import states
@@ -38,7 +38,6 @@ from partitions.clients.tools.admin.tiering.stored import StoredTopic
 from partitions.clients.tools.admin.topics import TierState, partition_rows
 from partitions.clients.tools.errors import Failed, TimedOut
 from partitions.clients.tools.notices import note
-from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
 
 RETENTION: Final = "retention.ms"
@@ -99,7 +98,7 @@ async def create(
     with doing(f"creating topic {name!r}"):
         if is_default := replication_factor < 0:
             replication_factor = await _replicas(client)
-        if await _has_level(client, TIERING_UPKEEP):
+        if await feature_level(client) >= TIERING_UPKEEP:
             settings[RESTORE_INTO] = name
         sizes = source.partition_count, replication_factor
         try:
@@ -110,7 +109,7 @@ async def create(
             if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
                 raise
             raise Failed(f"topic {name!r} exists: give another name with --as") from None
-    if settings.get(RETENTION_BASIS) == BY_TIMESTAMP or not await _has_level(client, ARRIVALS):
+    if settings.get(RETENTION_BASIS) == BY_TIMESTAMP or await feature_level(client) < ARRIVALS:
         _warn_of_retention(source, int(settings[RETENTION]))
 
 
@@ -129,14 +128,6 @@ async def _replicas(client: Client) -> int:
         said = await configs.describe(client, kind, [str(node)], [key], brokers[node], ALL_ERRORS)
     default = next((int(own[key].value or 1) for own in said.values() if key in own), 1)
     return wanted if wanted > default else -1
-
-
-async def _has_level(client: Client, level: int) -> bool:
-    request = wire.api_versions.ApiVersionsRequest(
-        client_software_name="quorate", client_software_version="1"
-    )
-    features = (await client.request(ANY, request, version=3)).finalized_features
-    return any(f.name == LEVEL_FEATURE and f.max_version_level >= level for f in features)
 
 
 def _warn_of_retention(source: StoredTopic, retention_ms: int) -> None:
