@@ -88,6 +88,11 @@ TABLE = {
         ),
         Row("queue alter QUEUE", "DESCRIBE topic:QUEUE, ALTER_CONFIGS group:QUEUE"),
         Row(
+            "queue delete QUEUE --topic QUEUE --topic dlq.QUEUE",
+            "DELETE topic:QUEUE, DELETE topic:dlq.QUEUE, "
+            "DELETE+DESCRIBE_CONFIGS+ALTER_CONFIGS group:QUEUE",
+        ),
+        Row(
             "queue list",
             "DESCRIBE group:QUEUE",
             "DESCRIBE_CONFIGS group:QUEUE, DESCRIBE topic:dlq.QUEUE, DESCRIBE topic:delay.QUEUE",

@@ -50,6 +50,7 @@ class HealthCause(Enum):
     INTERNAL_TOPIC_UNREPLICATED = "internal_topic_unreplicated"
     TOO_FEW_VOTERS = "too_few_voters"
     COMPACTION_FAILS = "compaction_fails"
+    RETENTION_HELD = "retention_held"
 
 
 OUTAGES = frozenset(

@@ -40,6 +40,7 @@ NAMED = {
     "delay retry": "t --all",
     "queue alter": "t --backoff 1s",
     "queue dead-letters": "t",
+    "queue delete": "t",
     "queue list": "t",
     "queue send": "t message",
     "group delete": "g",

@@ -47,13 +47,26 @@ from partitions.protocol.records.unsent import Unsent
 @click.option(
     "--replay", is_flag=True, help="Send each dead letter back to the partition that it came from."
 )
+@click.option(
+    "--accept-repeats",
+    "accepts_repeats",
+    is_flag=True,
+    help="With --replay: also send dead letters to a topic that other groups read. They get those "
+    "messages a second time.",
+)
 @dry_run_option("With --replay: only print what would be sent again.")
 @decode_option
 @output_option
 @registry_option
 @target_options
 def dead_letters(
-    name: str, replay: bool, dry_run: bool, decode: bool, output: str, target: Target
+    name: str,
+    replay: bool,
+    accepts_repeats: bool,
+    dry_run: bool,
+    decode: bool,
+    output: str,
+    target: Target,
 ) -> None:
     """Print the messages that were rejected or ran out of deliveries, or replay them.
 
@@ -67,7 +80,7 @@ def dead_letters(
     if dry_run or not replay:
         _print(queue, decode, output, target)
     if replay:
-        _replay(queue, dry_run, output, target)
+        _replay(queue, accepts_repeats, dry_run, output, target)
 
 
 class _UnsentFilter(NamedTuple):
@@ -115,7 +128,9 @@ def lines(records: PartitionRecords, value: Printer, usual: str) -> bytes:
     return b"".join(found)
 
 
-def _replay(queue: ShareQueue, dry_run: bool, output: str, target: Target) -> None:
+def _replay(
+    queue: ShareQueue, accepts_repeats: bool, dry_run: bool, output: str, target: Target
+) -> None:
     progress, began = ProgressReporter("dead letters"), time.monotonic()
 
     def goes_on(outcome: ReplayOutcome) -> bool:
@@ -123,7 +138,8 @@ def _replay(queue: ShareQueue, dry_run: bool, output: str, target: Target) -> No
         return True
 
     with connected(target) as client:
-        replay = Replay(client, queue, dry_run=dry_run, goes_on=goes_on)
+        may_repeat = None if accepts_repeats else ()
+        replay = Replay(client, queue, dry_run=dry_run, may_repeat=may_repeat, goes_on=goes_on)
         try:
             outcome = complete(replay.run())
         finally:
@@ -148,6 +164,11 @@ def _replay(queue: ShareQueue, dry_run: bool, output: str, target: Target) -> No
         note(
             f"{counted(sent, 'record')} acknowledged, {outcome.stayed} failed, "
             f"{counted(outcome.bytes, 'byte')}"
+        )
+    if replay.lacks_consent:
+        raise Failed(
+            f"{counted(outcome.stayed, 'dead letter')} could not be sent back",
+            "if the other groups may get those messages a second time, add --accept-repeats",
         )
     if outcome.stayed:
         raise Failed(

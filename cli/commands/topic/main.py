@@ -173,6 +173,9 @@ def describe(
     permission DESCRIBE on the cluster. `quorate config list --topic` also shows the settings that
     the topic inherits from the brokers.
 
+    If something such as a queue keeps records beyond their retention, a further table has the
+    limits, where they are set, and the HELD OFFSETS. --output json always has the limits.
+
     For a tiered topic, LOCAL FROM and LOCAL are the first offset and the size on the leader's disk.
     REMOTE UNTIL and REMOTE are the end offset and the size in the object store. UPLOAD LAG is the
     size of the closed segments that wait to be uploaded. NOT UPLOADED also counts the active
@@ -185,6 +188,7 @@ def describe(
     from partitions.clients.tools.admin.tiering.states import rows_with_tiers
     from partitions.clients.tools.admin.topics import (
         add_offsets,
+        add_retention,
         add_settings,
         add_sizes,
         only_under_replicated,
@@ -196,6 +200,7 @@ def describe(
             rows = await only_under_replicated(client, rows)
         await add_sizes(client, rows)
         await add_settings(client, rows)
+        await add_retention(client, rows)
         return rows
 
     failures: list[Failed] = []
@@ -235,6 +240,7 @@ def _emit_tables(rows: list[PartitionRow], columns: dict[str, str]) -> None:
     if settings:
         echo()
         emit_rows("table", settings, {"topic": "TOPIC", "name": "SETTING", "value": "VALUE"})
+    _emit_holds(rows)
     unknown = {each for row in rows for each in row.get("unknown", {}).items()}
     if ("bytes", Denied.kind) in unknown:
         note("quorate: sizes are not shown: that takes the permission DESCRIBE on the cluster")
@@ -245,6 +251,32 @@ def _emit_tables(rows: list[PartitionRow], columns: dict[str, str]) -> None:
             else "no broker has reported them"
         )
         note(f"quorate: settings are not shown: {why}")
+
+
+def _emit_holds(rows: list[PartitionRow]) -> None:
+    """List the partitions in which retention is held back, and say what ends that."""
+    held, explanations = [], dict[str, None]()
+    for row in rows:
+        if not (state := row.get("retention")) or not (hold := state["hold"]):
+            continue
+        held.append(
+            {
+                "topic": row["topic"],
+                "partition": row["partition"],
+                "ms": f"{state['ms']} ({state['ms_source']})",
+                "bytes": f"{state['bytes']} ({state['bytes_source']})",
+                "offsets": f"{hold['first_offset']}-{hold['end_offset'] - 1}",
+                "reason": hold["reason"],
+            }
+        )
+        explanations[f"retention is held back in {row['topic']}: {hold['explanation']}"] = None
+    if held:
+        columns = {"topic": "TOPIC", "partition": "PARTITION", "ms": "RETENTION MS"}
+        columns |= {"bytes": "RETENTION BYTES", "offsets": "HELD OFFSETS", "reason": "HELD BY"}
+        echo()
+        emit_rows("table", held, columns)
+    for text in explanations:
+        note(f"quorate: {text}")
 
 
 def _delays_of_uploads(rows: list[PartitionRow]) -> list[str]:

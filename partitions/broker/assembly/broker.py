@@ -76,6 +76,7 @@ from partitions.broker.ops.warnings import (
     of_moves,
     of_refusals,
     of_request_memory,
+    of_retention,
     of_share_groups,
     of_space,
     of_two_replicas,
@@ -431,6 +432,7 @@ class Broker:
                 self.upkeep.tiering,
                 self.objects,
                 self.upkeep.compactions,
+                retention=self.upkeep.retention_sweep,
                 warnings=self.warnings,
                 end_drain_wait=self._monitor.end_wait,
             ),
@@ -595,6 +597,7 @@ class Broker:
             *of_dead_letters(
                 self.services.dead_letters.stuck(), self.metadata.image, self.services.share_leader
             ),
+            *of_retention(self.upkeep.retention_sweep.held()),
             *of_delay_topics(delays.problems),
             *of_delay_topic_contents(delays.keeping, delays.lacking_partitions),
         ]

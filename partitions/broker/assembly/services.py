@@ -4,7 +4,7 @@ uses."""
 
 import os
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TypedDict
 
 from metadata.cluster.decisions.default_replication import default_factor
@@ -86,7 +86,9 @@ from partitions.broker.replicas.interface import Replica
 from partitions.broker.replicas.leadership_transfers import LeadershipTransfers
 from partitions.broker.replicas.manager import ReplicaManager
 from partitions.broker.replicas.new_term import CoordinatorPauses
+from partitions.broker.replicas.partition_retention import HeldPartition, Limits
 from partitions.broker.replicas.redundancy import Redundancy
+from partitions.broker.replicas.retention import RetentionSweep
 from partitions.broker.replicas.tier_state import PartitionTiers, TakeOver
 from partitions.broker.replicas.watchers import ReplicaWatchers
 from partitions.broker.security import AclAuthorizer, AllowAll, AuditLog, Authorizer
@@ -198,6 +200,7 @@ class ConfigAccess:
         objects: ClusterObjectStore,
         compactions: Compactions,
         *,
+        retention: RetentionSweep,
         warnings: Callable[[], list[HealthWarning]],
         end_drain_wait: Callable[[], None],
     ) -> None:
@@ -208,6 +211,7 @@ class ConfigAccess:
         self._tiering = tiering
         self._objects = objects
         self._compactions = compactions
+        self._retention = retention
 
     def of_topic(self, name: str) -> Mapping[str, ConfigEntry]:
         """Return every setting of a topic, with the source of its value."""
@@ -278,6 +282,12 @@ class ConfigAccess:
         return {
             each.partition: self._tiering.tiers_of(each) for each in self._tiering.led(topic_id)
         }
+
+    def retention_limits(self, topic: str) -> Limits:
+        return self._retention.limits(topic)
+
+    def held_partitions(self) -> Iterable[HeldPartition]:
+        return self._retention.held()
 
     def compactions(self, topic_id: bytes) -> Sequence[CompactedPartition]:
         """Return the compaction state of this broker's replicas of the topic, as far as the last

@@ -11,7 +11,7 @@ from metadata.cluster.reconciling.situation import DiskState
 from metadata.cluster.records import OperationKind
 from metadata.cluster.settings.internal_topics import INTERNAL_TOPICS
 from metadata.cluster.settings.workers import ID_DISTANCE
-from metadata.input.partition_names import shortened
+from metadata.input.partition_names import shortened, some_of
 from metadata.input.text import shell_word
 from partitions.broker.coordinators.groups.share import bounds
 from partitions.broker.coordinators.groups.share.leader import ShareLeader
@@ -21,6 +21,7 @@ from partitions.broker.coordinators.runtime.coordinator import CoordinatorState
 from partitions.broker.ops.health import CertificateExpiry
 from partitions.broker.replicas.draining.decision import STAYS_READY, DrainReason
 from partitions.broker.replicas.draining.hand_over import Draining
+from partitions.broker.replicas.partition_retention import HeldPartition, Hold
 from partitions.protocol.health_causes import HealthCause, HealthWarning, two_replicas_text
 from raftlog.engine.network.certificates import EXPIRES_SOON
 from raftlog.engine.network.identities import REPAIR_A_SPLIT
@@ -30,6 +31,7 @@ DELAY_TOPICS_MAX = 20
 """A broker reports at most this many health warnings of each kind about delay topics, which hold
 records until they are due and then deliver them to another topic."""
 SHARE_GROUPS_MAX = 20
+HOLDS_MAX = 20
 MEMORY_WAIT_US = 10_000_000
 """A third of the clients' default `request.timeout.ms`."""
 
@@ -289,6 +291,19 @@ def of_share_groups(
             yield HealthWarning(HealthCause.SHARE_GROUP_FULL, f"{text}: {reason}", [topic.name])
     if any(each.is_full for each in states.by_state()[CoordinatorState.ACTIVE]):
         yield HealthWarning(HealthCause.SHARE_GROUP_FULL, f"broker {node}: {bounds.STORED_STATE}")
+
+
+def of_retention(held: Iterable[HeldPartition]) -> Iterator[HealthWarning]:
+    """Warn about partitions that keep records far beyond their retention, or on a full disk."""
+    partitions: dict[tuple[str, Hold], list[int]] = {}
+    for each in held:
+        if each.retention.needs_attention:
+            key = each.topic, each.hold._replace(offset=0)
+            partitions.setdefault(key, []).append(each.partition)
+    for topic, hold in nsmallest(HOLDS_MAX, partitions, key=lambda key: key[0]):
+        names = some_of([f"{topic}-{number}" for number in sorted(partitions[topic, hold])])
+        text = f"retention is held back in {names}: {hold.explained(topic)}"
+        yield HealthWarning(HealthCause.RETENTION_HELD, text, [topic])
 
 
 def of_dead_letters(

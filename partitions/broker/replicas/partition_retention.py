@@ -131,3 +131,16 @@ class PartitionRetention(NamedTuple):
     def target(self) -> int:
         """The log start that may be applied."""
         return self.wanted if self.hold is None else self.hold.offset
+
+
+class HeldPartition(NamedTuple):
+    """A partition whose `retention` has a hold."""
+
+    topic: str
+    partition: int
+    retention: PartitionRetention
+
+    @property
+    def hold(self) -> Hold:
+        assert self.retention.hold is not None
+        return self.retention.hold

@@ -20,6 +20,7 @@ from metadata.cluster.settings.kinds import OPEN, OPENING, Retention
 from partitions.broker.replicas.interface import Replica
 from partitions.broker.replicas.manager import ReplicaManager
 from partitions.broker.replicas.partition_retention import (
+    HeldPartition,
     Hold,
     HoldReason,
     Limits,
@@ -88,11 +89,11 @@ class RetentionSweep:
             self._entries = TopicEntries(layers)
         return Limits.of(self._entries.of(own), topic_config(own, layers, topic))
 
-    def held(self) -> Iterator[tuple[Replica, PartitionRetention]]:
+    def held(self) -> Iterator[HeldPartition]:
         """Yield the partitions that are held, as of their last check."""
         for replica, found in self._held.items():
             if replica.topic_id in self._image().topics and replica.log_start_offset < found.wanted:
-                yield replica, found
+                yield HeldPartition(replica.topic, replica.partition, found)
 
     def _retain(self, replica: PartitionReplica) -> None:
         if not self._manager.is_running(replica):

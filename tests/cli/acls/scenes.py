@@ -219,6 +219,9 @@ SCENES = {
             lambda site: site.write("dlq.QUEUE", b"dead"),
         ],
     ),
+    "queue delete QUEUE --topic QUEUE --topic dlq.QUEUE": Scene(
+        "+", [*QUEUE, dead_letter], "topic list", nodes=0
+    ),
     "queue send QUEUE": Scene("+ message", QUEUE, nodes=0),
     "queue work QUEUE": Scene(
         "+ -e -- sh -c 'cat; exit 65'", [*QUEUE, lambda site: site.write("QUEUE", b"job")], nodes=0

@@ -42,6 +42,7 @@ from partitions.broker.replicas.interface import (
     TrimOutcome,
 )
 from partitions.broker.replicas.leadership_transfers import Begun, LeadershipTransfer
+from partitions.broker.replicas.partition_retention import Limit, Limits, LimitSource
 from partitions.broker.replicas.tier_state import TakeOver
 from partitions.broker.replicas.watchers import ReplicaWatchers
 from partitions.broker.security import (
@@ -572,6 +573,12 @@ class FakeServices(BrokerServices):
 
     def tiers(self, topic_id: bytes) -> dict:
         return {}
+
+    def retention_limits(self, topic: str) -> Limits:
+        return Limits(Limit(-1, LimitSource.DEFAULT), Limit(-1, LimitSource.DEFAULT))
+
+    def held_partitions(self) -> list:
+        return []
 
     def compactions(self, topic_id: bytes) -> list:
         return []

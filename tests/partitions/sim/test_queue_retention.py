@@ -10,12 +10,15 @@ from metadata.cluster.feature_levels import LEVEL_FEATURE, RECORDED_QUEUES
 from metadata.cluster.quorum import controller
 from metadata.cluster.settings.consistency import DEAD_LETTERS
 from partitions.broker.coordinators.groups.coordinators import GroupCoordinators
+from partitions.broker.coordinators.groups.share import dead_letters
 from partitions.broker.coordinators.groups.share.state_coordinators import ShareStates
 from partitions.clients.kafka import ClientError, TopicPartition, configs, offsets, queues, topics
 from partitions.clients.kafka.groups import descriptions, resets
 from partitions.clients.kafka.groups.descriptions import GroupProtocol
-from partitions.clients.kafka.groups.share_consumer import ShareConsumer
+from partitions.clients.kafka.groups.share_consumer import REJECT, ShareConsumer
+from partitions.clients.tools.admin import retention
 from partitions.protocol.errors import ErrorCode, KafkaError
+from partitions.protocol.health_causes import HealthCause
 from partitions.protocol.records import Record, build_batch
 from partitions.testing import SimCluster
 from raftlog.testing import reactor
@@ -93,7 +96,7 @@ class Queue:
         return list(found[self.group]) if found else None
 
     def start_after(self, days, name="jobs"):
-        self.cluster.run(self.cluster.sleep(100_000))
+        self.cluster.run(self.client.network.sleep(0.1))
         self.monkeypatch.setattr(reactor, "EPOCH_MS", reactor.EPOCH_MS + days * DAY_MS)
 
         async def later():
@@ -260,3 +263,60 @@ def test_an_upgrade_waits_for_a_silent_coordinator(monkeypatch):
         assert (queue.start_after(8), queue.recorded()) == (0, None)
     queue.start_after(0)
     assert (queue.start_after(0), queue.recorded()) == (4, ["jobs"])
+
+
+def described(queue):
+    """Return the retention of `jobs`, and health's warnings about it."""
+    (topic,) = queue.cluster.run(queue.client.metadata(["jobs"])).topics
+    partition, leader = TopicPartition("jobs", 0), topic.partitions[0].leader_id
+    state = queue.cluster.run(retention.states(queue.client, {partition: leader}))[partition]
+    warnings = queue.cluster.brokers[leader].broker.warnings()
+    return state, [each.text for each in warnings if each.cause is HealthCause.RETENTION_HELD]
+
+
+def test_a_hold_is_shown_at_once_and_named_when_it_is_far_beyond_the_retention(monkeypatch):
+    queue = Queue(monkeypatch, brokers={"log.retention.hours": "24"})
+    queue.finish(4)
+    limits = {"ms": DAY_MS, "ms_source": "file", "bytes": -1, "bytes_source": "default"}
+    assert described(queue) == (limits | {"hold": None}, [])
+    monkeypatch.setattr(reactor, "EPOCH_MS", reactor.EPOCH_MS + DAY_MS // 2)
+    queue.start_after(1)
+    state, warnings = described(queue)
+    explanation = state["hold"].pop("explanation")
+    assert state["hold"] == {
+        "reason": "queue",
+        "group": "jobs",
+        "first_offset": 4,
+        "end_offset": 10,
+    }
+    assert "`quorate group delete-offsets jobs --topic jobs`" in explanation and not warnings
+    queue.start_after(1)
+    assert described(queue)[1] == [f"retention is held back in jobs-0: {explanation}"]
+    queue.delete_offsets()
+    assert queue.start_after(0) == 10
+    assert described(queue) == (limits | {"hold": None}, [])
+
+
+def test_a_hold_is_named_at_once_if_its_dead_letters_are_stuck(monkeypatch):
+    queue = Queue(monkeypatch)
+
+    async def reject_one():
+        consumer = ShareConsumer(queue.client, "jobs", "member", "jobs", lambda error: None)
+        while not (messages := await consumer.fetch(1, 1)):
+            pass
+        await consumer.acknowledge(messages[0], REJECT)
+        await queue.cluster.sleep(dead_letters.PATIENCE_US)
+
+    queue.cluster.run(reject_one())
+    assert queue.start_after(8) == 0
+    state, (warning,) = described(queue)
+    assert state["hold"]["reason"] == "dead_letters_stuck" and "quorate topic alter" in warning
+
+
+def test_a_silent_coordinator_is_the_reason_of_its_hold(monkeypatch):
+    queue = Queue(monkeypatch)
+    queue.finish(4)
+    silence_coordinators(monkeypatch)
+    queue.start_after(15)
+    state, (warning,) = described(queue)
+    assert state["hold"]["reason"] == "no_coordinator" and "quorate config unset" in warning

@@ -1,5 +1,6 @@
 """Views that show the waiting and locked messages of queues, and replay their dead letters."""
 
+from contextlib import suppress
 from functools import partial
 from typing import Final
 from weakref import WeakKeyDictionary
@@ -28,6 +29,7 @@ from partitions.clients.tools.admin.queues.lookup import (
     gaps,
     hides_settings,
 )
+from partitions.clients.tools.admin.queues.readers import Readers, readers_of
 from partitions.clients.tools.admin.queues.replay import (
     Replay,
     ReplayOutcome,
@@ -57,6 +59,9 @@ NUMBERS: Final = (
 COUNTED_BYTES: Final = 4 * 1024 * 1024
 """A queue's detail page reads up to this many bytes of its topic to count the messages exactly. The
 list of all queues estimates the counts from offsets instead."""
+READERS_S: Final = 30.0
+"""Finding a topic's other readers takes the offsets of all groups, so they are cached."""
+READERS_WAIT_S: Final = 5.0
 REPLAY_S: Final = 20.0
 STEPS_MAX: Final = 20
 """A queue's page reads its dead-letter topic at most this many times to find messages that have not
@@ -203,11 +208,27 @@ async def _shown(visit: Visit, topic: str, dead_letter: FoundRecord) -> Data:
     }
 
 
+async def _other_readers(visit: Visit, queue: ShareQueue) -> list[str] | None:
+    """Return the groups that a replay could give a message again, or None if they are unknown."""
+    sharing, queues = await _sharing(visit, queue), (await _queues(visit)).values()
+    topics = sorted({each.topic for each in sharing})
+
+    async def find() -> Readers | None:
+        with trio.move_on_after(READERS_WAIT_S), suppress(ClientError):
+            return await readers_of(visit.client, topics, queues)
+        return None
+
+    if (readers := await visit.shared(("readers", *topics), find, READERS_S)) is None:
+        return None
+    return sorted({name for each in sharing for name in readers.groups[each.topic] - {each.group}})
+
+
 @routes.page("/queues/{queue}", "queue.html")
 async def one(visit: Visit, queue: str) -> Data:
     """Show one queue with its newest dead letters."""
     found = await _queue(visit, queue)
     rows: list[Data] = []
+    others: list[str] | None = []
     problems, to_replay = ["their topic is missing, or hidden from you"], None
     if topic := found.dead_letter_topic:
         find = partial(unsent_dead_letters, visit.client, topic)
@@ -215,6 +236,7 @@ async def one(visit: Visit, queue: str) -> Data:
         rows, problems = await _dead_letters(visit, topic, known)
         ends = {at.partition: each.end for at, each in known.items()}
         to_replay = {"topic_id": await id_of(visit, topic), "ends": ends}
+        others = await _other_readers(visit, found) if rows else []
     stayed = _stayed.get(visit.user, {}).get(found.dead_letter_topic or "", [])
     reasons = {(each.partition, each.offset): each.reason for each in stayed}
     rows = [{**x, "stayed": reasons.pop((x["partition"], x["offset"]), None)} for x in rows]
@@ -225,6 +247,7 @@ async def one(visit: Visit, queue: str) -> Data:
         "older_stayed": list(dict.fromkeys(reasons.values())),
         "dead_letters": ordered(rows, visit.text("sort")),
         "to_replay": to_replay,
+        "other_readers": others,
         "problems": problems,
         "lag": await visit.lag_plot(found.group, found.topic),
     }
@@ -245,7 +268,11 @@ async def replay(visit: Visit, queue: str) -> Done:
     change = f"the dead-letter topic of {queue} was changed, or deleted and created again"
     forms.require_shown(visit, await id_of(visit, topic), change)
     ends = forms.carried(visit, "ends", dict[int, int])
-    outcome = await Replay(visit.client, found, ends=ends, goes_on=has_time).run()
+    may_repeat: list[str] | None = []
+    if visit.flag("accept_repeats"):  # It only covers the groups that the page has named.
+        may_repeat = forms.carried(visit, "other_readers", list[str]) or None
+    sending = Replay(visit.client, found, ends=ends, may_repeat=may_repeat, goes_on=has_time)
+    outcome = await sending.run()
     _stayed.setdefault(visit.user, {})[topic] = outcome.reasons
     sentences = list(outcome.sentences(named=3))
     if not outcome.is_complete:

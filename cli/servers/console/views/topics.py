@@ -17,7 +17,7 @@ from metadata.input.units import unit_of
 from partitions.clients.kafka import ALL_ERRORS, Client, ClientError, TopicPartition, topics
 from partitions.clients.kafka.configs import describe
 from partitions.clients.kafka.offsets import EARLIEST, LATEST, list_offsets
-from partitions.clients.tools.admin import configs, growth, log_dirs, two_replicas
+from partitions.clients.tools.admin import configs, growth, log_dirs, retention, two_replicas
 from partitions.clients.tools.admin.configs import TOPIC, ConfigOwner, SettingChange, plain_value
 from partitions.clients.tools.admin.connecting import told
 from partitions.clients.tools.admin.tiering.states import states, tiered
@@ -217,8 +217,15 @@ async def partitions(visit: Visit, topic: str) -> Data:
     }
     down = {row["id"] for row in brokers(await visit.health()) if not row["up"]}
     tiers = await visit.shared(("tiers", *shown), partial(_tiers, visit.client, topic, shown))
+    leaders = {partition: leader_of(part) for partition, part in shown.items()}
+    ask_retention = partial(retention.states, visit.client, leaders)
+    kept = await visit.shared(("retention", *shown), ask_retention)
     rows = [
-        {**_partition(part, usage[partition], behind, down), "tiers": tiers.get(partition)}
+        {
+            **_partition(part, usage[partition], behind, down),
+            "tiers": tiers.get(partition),
+            "retention": kept.get(partition),
+        }
         for partition, part in shown.items()
     ]
     return {

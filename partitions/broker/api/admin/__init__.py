@@ -10,7 +10,7 @@ the metadata, except for its disk and its loggers, which only the broker itself 
 - The cluster: `describe_quorum`, `store_quorum`, `redundancy`, `members`, `update_features`,
   `pending_operations`, `health`, `clients`.
 - Tiered storage: `tiering`.
-- What retention keeps: `queues`.
+- What retention keeps: `queues`, `retention`.
 - Delay topics: the folder `delays`, and `new_delay_topics`.
 - Shared by these handlers: `services`, `hidden_topics`.
 """

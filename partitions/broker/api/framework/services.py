@@ -16,6 +16,7 @@ from partitions.broker.loggers import Loggers
 from partitions.broker.replicas.compaction import CompactedPartition
 from partitions.broker.replicas.interface import DiskUsage, Replica
 from partitions.broker.replicas.leadership_transfers import Begun, LeadershipTransfer
+from partitions.broker.replicas.partition_retention import HeldPartition, Limits
 from partitions.broker.replicas.redundancy import Redundancy
 from partitions.broker.replicas.tier_state import PartitionTiers, TakeOver
 from partitions.broker.replicas.watchers import ReplicaWatchers
@@ -266,6 +267,12 @@ class Configs(Protocol):
 
     def compactions(self, topic_id: bytes) -> Sequence[CompactedPartition]:
         """Return the progress of log compaction for each of the topic's replicas on this broker."""
+
+    def retention_limits(self, topic: str) -> Limits:
+        """Return the limits of a topic's retention on this broker."""
+
+    def held_partitions(self) -> Iterable[HeldPartition]:
+        """Return the partitions in which this broker's last check of retention found a hold."""
 
     def end_drain_wait(self) -> None:
         """Stop draining for the causes that are gone, without the usual wait."""

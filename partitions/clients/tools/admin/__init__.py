@@ -5,8 +5,8 @@ turns the client's errors into subclasses of `Failed`. Operations are coroutines
 client, so they also run in simulation. They are grouped by subject:
 
 - Topics: `topics`, `topic_partitions`, `growth`, `configs`, `compaction`, `refused_records`,
-  `subjects`, `two_replicas`, `open_transactions`, `delays` (delay topics), and the folder
-  `tiering`.
+  `subjects`, `two_replicas`, `open_transactions`, `retention`, `delays` (delay topics), and the
+  folder `tiering`.
 - Groups: `groups`, `group_rows`, `share_counts`, and the folder `queues`.
 - Brokers: `brokers`, `broker_metrics`, `log_dirs`, `loggers`, `draining`, and the folder
   `reassignments`.

@@ -17,7 +17,7 @@ from partitions.clients.kafka import (
 from partitions.clients.kafka.configs import ConfigOwnerType, given_to_each, readable
 from partitions.clients.kafka.errors import unless_lacking
 from partitions.clients.kafka.offsets import EARLIEST, LATEST, list_offsets
-from partitions.clients.tools.admin import configs, log_dirs
+from partitions.clients.tools.admin import configs, log_dirs, retention
 from partitions.clients.tools.admin.broker_views import ASK_S
 from partitions.clients.tools.admin.connecting import ask, doing, failure
 from partitions.clients.tools.admin.topic_partitions import (
@@ -86,6 +86,7 @@ class PartitionRow(TypedDict):
     tiers: NotRequired[TierState | None]
     bytes: NotRequired[int | None]
     settings: NotRequired[dict[str, str | None] | None]
+    retention: NotRequired[retention.RetentionState | None]
     first_offset: NotRequired[int | None]
     next_offset: NotRequired[int | None]
     unknown: NotRequired[dict[str, str]]
@@ -208,6 +209,14 @@ async def add_settings(client: Client, rows: list[PartitionRow]) -> None:
         else:
             row["settings"] = None
             row.setdefault("unknown", {})["settings"] = failure(said).kind
+
+
+async def add_retention(client: Client, rows: list[PartitionRow]) -> None:
+    """Set `retention` in each partition's row, to None if its leader does not tell it."""
+    leaders = {TopicPartition(row["topic"], row["partition"]): row["leader"] for row in rows}
+    states = await retention.states(client, leaders)
+    for row in rows:
+        row["retention"] = states.get(TopicPartition(row["topic"], row["partition"]))
 
 
 async def create(

@@ -3,7 +3,7 @@
 import pytest
 
 from cli.servers.console.views import delays as delay_views
-from partitions.clients.kafka import configs, topics
+from partitions.clients.kafka import TopicPartition, configs, offsets, topics
 from partitions.clients.tools.admin import delays
 from partitions.protocol.records import Record
 from tests.cli.servers.console.kit import SMALL, done, opened, refused, values
@@ -98,3 +98,16 @@ async def test_no_form_changes_a_topic_that_was_created_again(tab):
     await topics.delete(tab.client, "t")
     await topics.create(tab.client, "t", 1, 1)
     assert "created again" in await refused(tab, "/topics/t/settings", **change)
+
+
+async def test_replay_all_repeats_work_only_for_the_groups_that_its_page_has_named(tab):
+    page, action, at = "/queues/jobs", "/queues/jobs/replay", {TopicPartition("jobs", 0): 0}
+    await empty_queue(tab.client, "jobs")
+    await write(tab.client, "dlq.jobs", dead_letter(b"jobs", b"order"))
+    await offsets.commit(tab.client, "billing", at)
+    form = await tab.shown(page, "/replay") | {"confirm": "jobs"}
+    assert "billing" in await refused(tab, action, **form)
+    await offsets.commit(tab.client, "later", at)
+    assert "later" in await refused(tab, action, **form, accept_repeats="on")
+    form |= await tab.shown(page, "/replay")
+    assert "1 dead letter is" in await done(tab, action, **form, accept_repeats="on")

@@ -124,6 +124,7 @@ def _own_requests(m: Any) -> dict[int, Any]:
         21061: lambda: m.ListWishesRequest(),  # noqa: PLW0108
         21095: lambda: m.AlterQueueRequest(group_id="shares", added_topics=["t"]),
         21096: lambda: m.DescribeQueuesRequest(group_ids=["shares"]),
+        21097: lambda: m.DescribeRetentionRequest(topics=["t"]),
         21090: lambda: m.DescribeSharePartitionRequest(group_id="shares", topic="t"),
         21091: lambda: m.DescribeCommittedSequenceRequest(topic="t", producer_id=7),
         21004: lambda: m.CompactTopicRequest(topic="t"),

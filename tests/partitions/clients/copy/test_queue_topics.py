@@ -10,7 +10,7 @@ from partitions.clients.copy.mirror.promotion import Promotion
 from partitions.clients.kafka import configs, offsets, queues
 from partitions.clients.kafka.groups import descriptions
 from raftlog.testing import reactor
-from tests.partitions.clients.copy.kit import Site
+from tests.kits.clients.copies import Site
 
 DAY_MS = 86_400_000
 
@@ -36,7 +36,7 @@ def copy(site, kind):
 
 def kept_after(site, days, monkeypatch, names=("jobs", "clicks")):
     monkeypatch.setattr(reactor, "EPOCH_MS", reactor.EPOCH_MS + days * DAY_MS)
-    site.run(site.sleep(3_000_000))
+    site.run(site.new.network.sleep(3))
     return [x for x in names if not site.run(site.new.list_offsets(x, 0, offsets.EARLIEST))]
 
 

@@ -50,6 +50,11 @@ def topic_of(headers: Headers) -> str:
     return named.decode() if re.fullmatch(rb"[a-zA-Z0-9._-]{1,249}", named) else ""
 
 
+def group_of(headers: Headers) -> str:
+    """Return the share group that a dead letter's headers name, or ""."""
+    return (dict(headers).get(HEADERS + "group") or b"").decode(errors="replace")
+
+
 def message_in(dead_letter: Record) -> Record | None:
     """Rebuild the original record from `dead_letter`, by removing what brokers have added. Return
     None if the dead letter does not contain the original's key, value or headers."""

@@ -6,8 +6,10 @@ dead-letter topic. A user who may not look that up can only send dead letters fr
 topic X, by naming X as the queue.
 """
 
+from collections.abc import Collection
 from typing import Final, NamedTuple
 
+from metadata.input.partition_names import shortened
 from partitions.clients.kafka import Client, ClientError, TopicPartition
 from partitions.clients.kafka.records import batches_in, fetch
 from partitions.clients.tools.admin.connecting import told
@@ -19,6 +21,7 @@ from partitions.clients.tools.admin.queues.lookup import (
     hides_settings,
     topics_read_by,
 )
+from partitions.clients.tools.admin.queues.readers import Readers, readers_of
 from partitions.protocol.errors import ErrorCode, KafkaError
 from partitions.protocol.records import Record
 from partitions.protocol.records.unpacking import unpacked
@@ -82,7 +85,14 @@ class Origins:
     """Works out, for each record of one dead-letter topic, the original message and the partition
     that it came from, and validates that it may be sent back there."""
 
-    def __init__(self, client: Client, topic: str) -> None:
+    def __init__(self, client: Client, topic: str, may_repeat: Collection[str] | None) -> None:
+        """`may_repeat` has the other groups that may get a message again, or is None for all."""
+        self.lacks_consent = False
+        """Whether a dead letter has stayed because of `may_repeat`."""
+        self._may_repeat = may_repeat
+        self._queues: list[ShareQueue] = []
+        self._group = ""
+        self._readers: Readers | ClientError | None = None
         self._client = client
         self._topic = topic
         self._partitions: dict[str, int] = {}
@@ -101,6 +111,7 @@ class Origins:
             x.name or "": len(x.partitions) for x in (await client.metadata()).topics
         }
         queues = await all_queues(client, self._partitions)
+        self._queues, self._group = queues, group
         self._read = {each.topic for each in queues if each.dead_letter_topic == self._topic}
         if await dead_letter_topics(client, [group]) == {group: self._topic}:
             self._read |= await topics_read_by(client, group)
@@ -141,9 +152,28 @@ class Origins:
                     "the dead letter has no copy of the original record, "
                     f"which can no longer be found in {topic}"
                 )
+        await self._require_consent(topic, dead_letters.group_of(dead_letter.headers))
         return Return(
             dead_letter.offset, topic_partition, message._replace(offset=-1, timestamp=-1)
         )
+
+    async def _require_consent(self, topic: str, failed_in: str) -> None:
+        """Raise OutOfReach if a group other than `failed_in` would get the message again, without
+        the user's consent. Groups that are hidden from the user do not count."""
+        if self._may_repeat is None:
+            return
+        if self._readers is None:
+            try:
+                self._readers = await readers_of(self._client, self._read, self._queues)
+            except ClientError as error:
+                self._readers = error
+        if isinstance(self._readers, ClientError):
+            self.lacks_consent = True
+            raise OutOfReach(f"it is unknown who else reads {topic}: {told(self._readers)}")
+        if others := self._readers.groups[topic] - {failed_in or self._group, *self._may_repeat}:
+            self.lacks_consent = True
+            names = shortened(sorted(others), 0, "group")
+            raise OutOfReach(f"other groups read {topic}, and would get it again: {names}")
 
     async def _original(self, topic_partition: TopicPartition, offset: int) -> Record | None:
         if topic_partition in self._unreadable:

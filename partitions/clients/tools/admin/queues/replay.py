@@ -33,7 +33,7 @@ letter that cannot be sent. After a crash, it duplicates what it had sent since 
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
@@ -151,6 +151,7 @@ class Replay:
         *,
         dry_run: bool = False,
         ends: Mapping[int, int] | None = None,
+        may_repeat: Collection[str] | None = None,
         goes_on: Callable[[ReplayOutcome], bool] = lambda outcome: True,
     ) -> None:
         """Prepare to send a queue's dead letters back to their topics, or with `dry_run` to only
@@ -158,6 +159,9 @@ class Replay:
 
         With `ends`, only the dead letters before these offsets are sent, and none of a partition
         that it lacks.
+
+        Every group that reads a topic gets the messages that are sent back to it. With
+        `may_repeat`, a dead letter stays if that includes a group other than these and its own.
 
         `goes_on` is called after each fetch of dead letters. If it returns False, the rest of that
         partition is skipped, and the outcome is marked as incomplete.
@@ -168,13 +172,18 @@ class Replay:
         self._ends = ends
         self._goes_on = goes_on
         self._journal: ReplayJournal | None = None
-        self._origins = Origins(client, self._topic)
+        self._origins = Origins(client, self._topic, may_repeat)
         self._producer_id: int | None = None
         self._sequences = Counter[TopicPartition]()
         self._closed: dict[TopicPartition, ClientError] = {}
         """Partitions that have refused a batch for a reason unrelated to its records. No more dead
         letters are produced to those partitions."""
         self.outcome = ReplayOutcome()
+
+    @property
+    def lacks_consent(self) -> bool:
+        """Whether a dead letter has stayed because other groups may get it again."""
+        return self._origins.lacks_consent
 
     async def run(self) -> ReplayOutcome:
         """Send the records of the dead-letter topic back to the topics that they came from, and
