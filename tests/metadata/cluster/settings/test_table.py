@@ -37,6 +37,7 @@ OURS = (
     "group.share.keep.",
     "import.",
     "retention.basis",
+    "retention.inherited.",
     "log.retention.basis",
     "log.read.",
     "log.dirs.free.",

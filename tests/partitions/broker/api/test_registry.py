@@ -246,9 +246,9 @@ def test_who_has_no_permissions_is_told_nothing(api: ServedApi) -> None:
     assert not any(replica.trims for replica in services.replicas.values())
 
 
-TELLS_NOTHING = {16, 17, 18, 36, 60, 66, 21120, *DELEGATION_TOKENS}
-"""What they answer to nobody: versions, the brokers, authentication; no groups, transactions or
-tokens."""
+TELLS_NOTHING = {16, 17, 18, 36, 60, 66, 21096, 21097, 21120, *DELEGATION_TOKENS}
+"""What they answer to nobody: versions, the brokers, authentication; no groups, queues, topics,
+transactions or tokens."""
 
 
 def test_software_names_are_checked() -> None:

@@ -180,7 +180,10 @@ def test_an_interrupted_run_reports_its_changes_and_is_continued(apply, monkeypa
         patch.setattr(applying, "_take", take)
         first = apply(FILE)
     assert first.code == ExitCode.FAILED
-    assert changes(apply(FILE)) == planned[len(json.loads(first.out or "[]")) :]
+    rest = planned[len(json.loads(first.out or "[]")) :]
+    if not any(row[0] == "mails" for row in rest):  # The last step records the new queue's topic.
+        rest.append(("mails", "topic", None, "mails"))
+    assert changes(apply(FILE)) == rest
 
 
 def test_dead_letters_may_be_as_large_as_the_messages_of_their_queue(apply):
