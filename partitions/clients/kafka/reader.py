@@ -501,6 +501,9 @@ class RangeReader:
             cursor.replica = replica
             cursor.replica_until_s = self._client.network.now_s() + REPLICA_S
         else:  # The lookup after this error finds a broker that has started since the last one.
+            last = self.errors.get(partition)
+            if last is not None and last.code is ErrorCode.REPLICA_NOT_AVAILABLE:  # It has not.
+                self._rack_due_s = self._client.network.now_s() + WITHOUT_RACK_S
             reason = f"the leader names the replica on broker {replica}, which is not known"
             self._fail(partition, cursor, ClientError.of(ErrorCode.REPLICA_NOT_AVAILABLE, reason))
 

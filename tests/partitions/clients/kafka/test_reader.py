@@ -77,9 +77,14 @@ def test_a_rack_reads_from_a_follower_until_that_fails(kafka):
 
 def test_a_follower_that_the_metadata_lacks_is_looked_up(kafka):
     reader, kafka.unlisted = reader_of(kafka, range(ENDLESS), rack="near"), {FOLLOWER}
-    assert step(kafka, reader, 4) is None and "broker 2" in str(reader.errors[AT])
+    assert step(kafka, reader, 2) is None and "broker 2" in str(reader.errors[AT])
     kafka.unlisted = set()
-    assert step(kafka, reader, 5) == range(2)
+    assert step(kafka, reader, 5) == range(2) and kafka.fetched[-1] == FOLLOWER
+
+
+def test_the_leader_is_read_while_it_names_a_follower_that_no_lookup_finds(kafka):
+    reader, kafka.unlisted = reader_of(kafka, range(ENDLESS), rack="near"), {FOLLOWER}
+    assert step(kafka, reader) == range(2) and set(kafka.fetched) == {LEADER}
 
 
 def test_the_leader_is_read_while_it_names_an_unreachable_follower(kafka):
