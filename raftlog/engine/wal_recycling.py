@@ -127,8 +127,6 @@ class WalRecycler:
         self._is_erasing = self._is_erasure_wanted = False
         self._erasure_us = 0
         """The next erasure does not begin before this time."""
-        if wal.was_erasing:
-            self.erase()
 
     def erase(self) -> None:
         """Begin an erasure within `ERASURE_INTERVAL_US`, or after the next start."""
@@ -157,6 +155,8 @@ class WalRecycler:
         new segment. The engine calls this after every group commit."""
         active = self._wal.active_sequence
         if active != self._active:
+            if self._active < 0 and self._wal.was_erasing:
+                self.erase()
             now_us = self._reactor.now_us()
             self._active, self._segment_us, self._rolled_us = (
                 active,
