@@ -20,9 +20,9 @@ from raftlog.types import Buffer
 
 CUT_BYTES_MIN: Final = threshold(4096, tiny=(1,))
 """A smaller batch is always sent whole."""
-DECODED_BYTES_MAX: Final = 16 * 1024 * 1024
-"""So is one whose records have more bytes than this, because decoding blocks the event loop."""
-CACHE_BYTES: Final = 32 * 1024 * 1024
+DECODED_BYTES_MAX: Final = 8 * 1024 * 1024
+"""So is one that decompresses to more than this, because decoding blocks the event loop."""
+CACHE_BYTES: Final = 8 * 1024 * 1024
 
 
 class DecodedBatch:
@@ -31,7 +31,7 @@ class DecodedBatch:
     def __init__(self, header: BatchHeader, batch: Buffer) -> None:
         self.header = header
         self.batch = bytes(batch)
-        self._records = b""
+        self._records: Buffer = memoryview(self.batch)[HEADER_BYTES:]
         self._starts = array("q")
         """The position of each record in `_records`, and their end; empty if unreadable."""
         self.decoded_bytes = DECODED_BYTES_MAX
@@ -39,14 +39,16 @@ class DecodedBatch:
             columns = read_columns(self.batch, header, max_bytes=DECODED_BYTES_MAX)
         except KafkaError:
             return
-        self._records = columns.data
+        if header.codec:
+            self._records = columns.data
         self._starts = array("q", [0, *columns.ends])
         self.decoded_bytes = len(columns.data)
 
     @property
     def memory_bytes(self) -> int:
         """About how much memory this object takes."""
-        return len(self.batch) + len(self._records) + 8 * len(self._starts) + 1000
+        decompressed = len(self._records) if self.header.codec else 0
+        return len(self.batch) + decompressed + 8 * len(self._starts) + 1000
 
     def cut(self, ranges: Sequence[tuple[int, int]]) -> Buffer:
         """Return a batch with only the records in these ascending, inclusive ranges of offsets, or
