@@ -41,6 +41,7 @@ class AvroSchema(ParsedSchema):
                 raise type(error)(f"The reference {brief(name)}: {error}") from None
         reader = avro_types.AvroSchemaReader(known, not stored, budget)
         self.root = reader.read(_load(text))
+        self._types = known
         self._named = named = known.keys() - reader.defined.keys()
         self.canonical = json_text.compact(avro_types.write(self.root, "canonical", budget, named))
         self.normalized = json_text.compact(
@@ -79,7 +80,7 @@ class AvroSchema(ParsedSchema):
         return json_text.compact(json.loads(self.canonical), sort_keys=True)
 
     def breaks(self, writer: Self, sides: Sides) -> list[Break]:
-        return compare(AvroRules(sides), self.root, writer.root, sides.budget)
+        return compare(AvroRules(sides), self.root, writer.root, sides)
 
     @cached_property
     def _named_types(self) -> dict[str, avro_types.Type]:
@@ -91,6 +92,9 @@ class AvroSchema(ParsedSchema):
 
     def type_aliases(self) -> dict[str, str]:
         return {alias: name for name, one in self._named_types.items() for alias in one.aliases}
+
+    def nested_aliases(self) -> dict[str, str]:
+        return {alias: name for name, one in self._types.items() for alias in one.aliases}
 
     def type_name(self, payload: bytes) -> str | None:
         return self._type_name

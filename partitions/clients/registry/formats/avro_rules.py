@@ -1,7 +1,7 @@
 """Decides whether one Avro schema reads data written with another unchanged.
 
-The rules are those of Avro's specification, which also allows promotions that round a number, and
-ignores what a logical type means. Both are refused here.
+The rules are those of Avro's specification, which also allows promotions that round a number or
+take any bytes for text, and ignores what a logical type means. These are refused here.
 """
 
 from dataclasses import dataclass
@@ -9,7 +9,7 @@ from typing import Final
 
 from partitions.clients.registry.formats.avro_data import time_kind
 from partitions.clients.registry.formats.avro_types import Type
-from partitions.clients.registry.formats.comparison import Break, Sides, Steps
+from partitions.clients.registry.formats.comparison import NEW_FIELD, Break, Sides, Steps
 from partitions.clients.registry.formats.number_types import CONNECT_TIMES, holds
 
 _PROMOTIONS: Final = {
@@ -20,6 +20,7 @@ _PROMOTIONS: Final = {
     "bytes": ("string",),
 }
 _NUMBERS: Final = {"int": "int32", "long": "int64", "float": "float", "double": "double"}
+_DECIMALS: Final = frozenset({"decimal", "big-decimal"})
 
 
 @dataclass(frozen=True)
@@ -34,26 +35,49 @@ class AvroRules:
             return found
         if reader.kind == "union":
             return (yield from self._into_union(reader, writer))
-        ours, theirs = _logical_type(reader), _logical_type(writer)
-        if ours and theirs and ours != theirs:
-            return [self._changed("TYPE_MISMATCH", "is", ours, theirs)]
         if reader.kind != writer.kind:
             return self._promoted(reader, writer)
         if reader.inner:
             return list((yield reader.inner[0], writer.inner[0]))
-        if not _names_match(reader, writer):
+        if not self._names_match(reader, writer):
             return [self._changed("NAME_MISMATCH", "has a type named", reader.name, writer.name)]
         if reader.kind == "record":
             return (yield from self._fields(reader, writer))
-        return self._values(reader, writer)
+        return self._values(reader, writer) or self._meanings(reader, writer)
 
     def _promoted(self, reader: Type, writer: Type) -> list[Break]:
         mismatch = self._changed("TYPE_MISMATCH", "can be", reader.label, writer.label)
         if reader.kind not in _PROMOTIONS.get(writer.kind, ()):
             return [mismatch]
-        if writer.kind in _NUMBERS and not holds(_NUMBERS[reader.kind], _NUMBERS[writer.kind]):
-            return [mismatch._replace(cause=f"{mismatch.cause}, which rounds large numbers")]
-        return []
+        if found := self._meanings(reader, writer):
+            return found
+        if writer.kind == "bytes":
+            harm = "fails on bytes that are not UTF-8"
+        elif writer.kind in _NUMBERS and not holds(_NUMBERS[reader.kind], _NUMBERS[writer.kind]):
+            harm = "rounds large numbers"
+        else:
+            return []
+        return [mismatch._replace(cause=f"{mismatch.cause}, which {harm}", cure=NEW_FIELD)]
+
+    def _meanings(self, reader: Type, writer: Type) -> list[Break]:
+        """Compare the logical types. A time may come or go, because its number stays the same. A
+        decimal may not, because it makes a number of any bytes."""
+        ours, theirs = _logical_type(reader), _logical_type(writer)
+        if reader.decimal and writer.decimal:
+            # More digits at the same scale read every number as it was meant.
+            if reader.decimal[1] == writer.decimal[1] and reader.decimal[0] >= writer.decimal[0]:
+                return []
+            ours, theirs = f"decimal{reader.decimal}", f"decimal{writer.decimal}"
+        elif ours == theirs or not ((ours and theirs) or _DECIMALS & {ours, theirs}):
+            return []
+        changed = self._changed("TYPE_MISMATCH", "is", ours or reader.kind, theirs or writer.kind)
+        return [changed._replace(cure=NEW_FIELD)]
+
+    def _names_match(self, reader: Type, writer: Type) -> bool:
+        return any(
+            name.rpartition(".")[2] == reader.short_name or name in reader.aliases
+            for name in (writer.name, self.sides.aliases.get(writer.name, writer.name))
+        )
 
     def _into_union(self, reader: Type, writer: Type) -> Steps[Type]:
         alike = [one for one in reader.inner if one.kind == writer.kind]
@@ -61,7 +85,7 @@ class AvroRules:
         nearest: list[Break] = []
         for branch in alike or promoted[:1]:  # A reader takes the first, even if that rounds.
             self.sides.budget.step()
-            if _names_match(branch, writer):
+            if self._names_match(branch, writer):
                 found = yield branch, writer
                 if not found:
                     return []
@@ -95,10 +119,6 @@ class AvroRules:
                 f"{reader.short_name} of {self.sides.reader} has neither that nor a default"
             )
             return [Break("MISSING_ENUM_SYMBOLS", "", cause)]
-        ours, theirs = reader.decimal, writer.decimal
-        # More digits at the same scale read every number as it was meant.
-        if ours and theirs and (ours[1] != theirs[1] or ours[0] < theirs[0]):
-            return [self._changed("TYPE_MISMATCH", "is", f"decimal{ours}", f"decimal{theirs}")]
         return []
 
     def _changed(self, kind: str, verb: str, ours: object, theirs: object) -> Break:
@@ -111,7 +131,3 @@ def _logical_type(one: Type) -> str | None:
     name = one.source.get("logicalType")
     is_valid = time_kind(one) or one.decimal or (one.kind, name) == ("bytes", "big-decimal")
     return name if is_valid else CONNECT_TIMES.get(str(one.source.get("connect.name")))
-
-
-def _names_match(reader: Type, writer: Type) -> bool:
-    return reader.short_name == writer.short_name or writer.name in reader.aliases

@@ -6,17 +6,22 @@ schema that names a type in exponentially many places costs no more than its tex
 explicit stack, so chains of types may be long.
 """
 
-from collections.abc import Callable, Generator, Hashable, Sequence
-from dataclasses import dataclass
-from typing import NamedTuple
+from collections.abc import Callable, Generator, Hashable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
 
 from partitions.clients.registry.formats.limits import REASONS_MAX, Budget
+
+NEW_FIELD: Final = "Keep the field as it was, and add another one"
 
 
 class Break(NamedTuple):
     kind: str  # Confluent's errorType
     field: str  # It is empty until a rule further out knows the field.
     cause: str  # It continues a sentence that starts with the field.
+    cure: str = ""
+    """What to do instead. Only the strict rules give one: those that refuse what other registries
+    or earlier releases accept, so that a subject's history may already break them."""
 
 
 @dataclass(frozen=True)
@@ -28,13 +33,16 @@ class Sides:
     writer: str
     budget: Budget
     lenient: bool = False
+    strict: bool = True  # Whether a `Break` with a cure counts.
+    aliases: Mapping[str, str] = field(default_factory=dict)
+    """The later names of the writer's types, for a reader that no longer has the alias."""
 
 
 type Steps[T: Hashable] = Generator[tuple[T, T], Sequence[Break], list[Break]]
 
 
 def compare[T: Hashable](
-    rule: Callable[[T, T], Steps[T]], reader: T, writer: T, budget: Budget
+    rule: Callable[[T, T], Steps[T]], reader: T, writer: T, sides: Sides
 ) -> list[Break]:
     """Return why the type `reader` cannot read data of the type `writer`, or an empty list.
 
@@ -44,7 +52,7 @@ def compare[T: Hashable](
     """
     broken: dict[tuple[T, T], list[Break]] = {}
     while True:
-        assumed = _walk(rule, (reader, writer), broken, budget)
+        assumed = _walk(rule, (reader, writer), broken, sides)
         if (reader, writer) in broken or assumed.isdisjoint(broken):
             return broken.get((reader, writer), [])
 
@@ -53,7 +61,7 @@ def _walk[T: Hashable](
     rule: Callable[[T, T], Steps[T]],
     root: tuple[T, T],
     broken: dict[tuple[T, T], list[Break]],
-    budget: Budget,
+    sides: Sides,
 ) -> set[tuple[T, T]]:
     """Apply the compatibility `rule` to `root`, a pair of a reader's and a writer's type, and to
     all pairs of types nested in it. Add the incompatible pairs to `broken`.
@@ -65,12 +73,13 @@ def _walk[T: Hashable](
     stack = [(root, rule(*root))]
     verdict: Sequence[Break] | None = None
     while stack:
-        budget.step()
+        sides.budget.step()
         pair, steps = stack[-1]
         try:
             inner = next(steps) if verdict is None else steps.send(verdict)
         except StopIteration as end:
-            verdict = list(dict.fromkeys(end.value))[:REASONS_MAX]
+            counted = (one for one in end.value if sides.strict or not one.cure)
+            verdict = list(dict.fromkeys(counted))[:REASONS_MAX]
             if verdict:
                 broken[pair] = verdict
             is_done[pair] = True

@@ -30,6 +30,7 @@ KEYWORDS: Final = {
     "string": "minLength maxLength pattern format",
     "if": "if then else",
 }
+APPLIED: Final = {"if": "if", "array": "contains", "object": "propertyNames"}
 
 
 @dataclass(eq=False, slots=True)
@@ -44,6 +45,9 @@ class JsonSchemaNode:
     patterns: dict[str, JsonSchemaNode] = field(default_factory=dict)
     dependents: dict[str, JsonSchemaNode] = field(default_factory=dict)
     branches: dict[str, JsonSchemaNode] = field(default_factory=dict)  # These are then and else.
+    applied: JsonSchemaNode | None = None  # This is the schema of if, contains or propertyNames.
+    outer: JsonSchemaNode | None = field(default=None, repr=False)
+    """For an `if`, the object whose schema it is a part of."""
     items: JsonSchemaNode | None = None
     additional: JsonSchemaNode | None = None
     unevaluated: JsonSchemaNode | None = None
@@ -132,6 +136,7 @@ class Builder:
             ]
             whole = parts[0] if len(parts) == 1 else JsonSchemaNode("allOf", pointer, source, parts)
             self._nodes[id(source)] = whole
+            _link_conditions(parts)
         return self._nodes[id(source)]
 
     def _parts(
@@ -194,6 +199,8 @@ class Builder:
                 if not isinstance(inner, list)
             }
 
+        if kind in APPLIED:
+            node.applied = one(APPLIED[kind])
         if kind == "object":
             node.properties, node.patterns = named("properties"), named("patternProperties")
             node.dependents = named("dependencies") | named("dependentSchemas")
@@ -220,10 +227,6 @@ class Builder:
                 node.as_tuple = replace(node, parts=parts, items=None, additional=one("items"))
         elif kind == "if":
             node.branches = {word: found for word in ("then", "else") if (found := one(word))}
-        # These are not compared, but their references have to exist.
-        unused = {"if": "if", "array": "contains", "object": "propertyNames"}
-        if kind in unused:
-            one(unused[kind])
         return node
 
     def _each(
@@ -233,3 +236,12 @@ class Builder:
             self._node(inner, f"{pointer}/{keyword}/{index}", resolver)
             for index, inner in enumerate(source.get(keyword, ()))
         ]
+
+
+def _link_conditions(parts: list[JsonSchemaNode]) -> None:
+    """Tell each `if` among one schema's `parts`, or in its `allOf`, about the object among them."""
+    outer = next((part for part in parts if part.kind == "object"), None)
+    members = [one for part in parts if part.kind == "allOf" for one in part.parts]
+    for one in (*parts, *members):
+        if one.kind == "if":
+            one.outer = outer

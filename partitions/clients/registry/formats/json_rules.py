@@ -2,24 +2,25 @@
 
 The reader's schema has to accept all that the writer's permits. An object is *open* if it permits
 any additional property, *closed* if it permits none, and *partially open* if additional properties
-have a schema. The same holds for the items after a tuple. These rules do not compare the
-condition of `if`, `contains`, `propertyNames`, and formats other than those of numbers and times.
+have a schema. The same holds for the items after a tuple. These rules do not compare
+formats other than those of numbers and times, nor ask whether alternatives or patterns overlap.
 docs/reference/registry.md lists where the verdicts differ from Confluent's.
 """
 
 import math
 import re
 from collections.abc import Hashable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fractions import Fraction
 from typing import Any, Final
 
 import regex
 
-from partitions.clients.registry.formats.comparison import Break, Sides, Steps
+from partitions.clients.registry.formats.comparison import NEW_FIELD, Break, Sides, Steps
 from partitions.clients.registry.formats.errors import InvalidSchema, OverLimit, brief
 from partitions.clients.registry.formats.json_nodes import (
     ALTERNATIVES,
+    APPLIED,
     COMBINATIONS,
     JsonSchemaNode,
 )
@@ -41,6 +42,8 @@ _TIME_FORMATS: Final = ("date-time", "date", "time", "duration")
 _WIDTHS: Final = ("format", "connect.type")
 """The keywords with which OpenAPI and Kafka Connect name a type of number, such as int32."""
 _CLOSE_IT: Final = 'Only an object with "additionalProperties": false can gain properties'
+_KEEP_RULE: Final = "Keep that rule as it was, and check the rest in the application"
+_ANY: Final = JsonSchemaNode("any", "")
 _PATTERN_SIZE_MAX: Final = 1_000_000
 _PATTERN_SECONDS_MAX: Final = 2
 
@@ -67,7 +70,9 @@ class JsonRules:
         if reader.kind != writer.kind and (reader.kind, writer.kind) not in _COMPARABLE:
             return self._type_changed(reader, writer)
         found = [*self._bounds(reader, writer), *self._values(reader, writer)]
-        found += self._formats(reader, writer)
+        found += (one._replace(cure=NEW_FIELD) for one in self._formats(reader, writer))
+        if reader.kind in ("object", "array"):
+            found += yield from self._applied(reader, writer)
         if reader.kind == "object":
             found += yield from self._object(reader, writer)
         elif reader.kind == "array":
@@ -82,11 +87,55 @@ class JsonRules:
     def _branches(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> Steps[JsonSchemaNode]:
         found: list[Break] = []
         for word, ours in reader.branches.items():
-            if word in writer.branches:
-                found += yield ours, writer.branches[word]
-            elif ours.kind != "any":
+            if ours.kind == "any":
+                continue
+            theirs = self._within(writer.branches.get(word, _ANY), writer.outer, ours)
+            if not (yield ours, self._within(_ANY, writer.outer, ours)):
+                continue  # It fits whatever the condition is.
+            if word not in writer.branches:
                 found.append(self._only("SCHEMA_ADDED", reader, f"has a schema for {word}"))
+                continue
+            found += yield ours, theirs
+            new, old = (_condition(one, writer.outer) for one in (reader, writer))
+            if (yield (old, new) if word == "then" else (new, old)):
+                cause = f"applies {word} to more values in {self.sides.reader}"
+                found.append(Break("CONDITION_CHANGED", reader.pointer, cause, _KEEP_RULE))
         return found
+
+    def _within(
+        self, branch: JsonSchemaNode, outer: JsonSchemaNode | None, ours: JsonSchemaNode
+    ) -> JsonSchemaNode:
+        """Complete the writer's `branch` with what its `outer` object permits for the properties
+        that only the reader's branch `ours` names."""
+        target = branch.target
+        if not outer or self.sides.lenient or not _is_open(target):
+            return branch
+        if ours.target.kind != "object" or target.kind not in ("any", "object"):
+            return branch
+        names = ours.target.properties
+        permitted = {name: one for name in names if (one := self._declared(outer, name))}
+        return replace(target, kind="object", properties=permitted | target.properties)
+
+    def _declared(self, node: JsonSchemaNode, name: str) -> JsonSchemaNode | None:
+        """Return a schema that an object's property has to fit, whatever other schemas apply."""
+        self.sides.budget.step()
+        return (
+            node.properties.get(name) or _matching(node, name, self.sides.budget) or node.additional
+        )
+
+    def _may_have(self, node: JsonSchemaNode, name: str) -> bool:
+        return (self._declared(node, name) or _ANY).kind != "nothing"
+
+    def _applied(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> Steps[JsonSchemaNode]:
+        """Compare `contains`, which some item has to fit, or `propertyNames`."""
+        ours, theirs = reader.applied, writer.applied
+        if not theirs and reader.kind == "object":
+            theirs = JsonSchemaNode("string", writer.pointer)
+        if not ours or (theirs and not (yield ours, theirs)):
+            return []
+        cause = f"demands more with {APPLIED[reader.kind]} in {self.sides.reader}"
+        kind = "PROPERTY_NAMES_NARROWED" if reader.kind == "object" else "CONTAINS_NARROWED"
+        return [Break(kind, reader.pointer, cause, _KEEP_RULE)]
 
     def _type_changed(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> list[Break]:
         if reader.source.get("connect.type") == writer.source.get("connect.type") == "bytes":
@@ -212,7 +261,7 @@ class JsonRules:
             ours, theirs = reader.get(keyword, str), writer.get(keyword, str)
             widest = "int64" if writer.kind == "integer" else "double"
             written = theirs if theirs in NUMBER_TYPES else widest
-            if ours in NUMBER_TYPES and not holds(ours, written):
+            if ours in NUMBER_TYPES and not (holds(ours, written) or _fits(writer, written, ours)):
                 verb = f"has the {keyword}"
                 yield self._changed("TYPE_NARROWED", reader, verb, ours, theirs or "none")
         ours, theirs = (CONNECT_TIMES.get(one.get("title", str)) for one in (reader, writer))
@@ -243,15 +292,37 @@ class JsonRules:
             self.sides.budget.step()
             if name not in reader.properties:
                 found += yield from self._removed(reader, theirs, name, "PROPERTY")
-        for pattern, ours in reader.patterns.items():
-            if pattern in writer.patterns:
-                found += yield ours, writer.patterns[pattern]
+        found += yield from self._patterns(reader, writer)
         for name, ours in reader.dependents.items():
             if name in writer.dependents:
                 found += yield ours, writer.dependents[name]
-            else:
+            elif self._may_have(writer, name):
                 found.append(self._only("DEPENDENCY_SCHEMA_ADDED", reader, f"depends on {name}"))
         return found + (yield from self._further(reader, writer, "PROPERTIES"))
+
+    def _patterns(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> Steps[JsonSchemaNode]:
+        found: list[Break] = []
+        budget = self.sides.budget
+        for pattern, ours in reader.patterns.items():
+            if pattern in writer.patterns:
+                found += yield ours, writer.patterns[pattern]
+                continue
+            places = [] if self.sides.lenient else [_further_schema(writer) or _ANY]
+            for name, theirs in writer.properties.items():
+                budget.look()
+                if matches(pattern, name):
+                    places.append(theirs)
+            for theirs in places:
+                if (yield ours, theirs):
+                    cause = f"does not accept all that {self.sides.writer} permits in its place"
+                    found.append(Break("PATTERN_PROPERTY_ADDED", ours.pointer, cause, _KEEP_RULE))
+        further = _further_schema(reader)
+        for pattern, theirs in writer.patterns.items():
+            is_lost = pattern not in reader.patterns and not self.sides.lenient
+            if is_lost and further and (yield further, theirs):
+                cause = f"does not fit what {self.sides.reader} permits in its place"
+                found.append(Break("PATTERN_PROPERTY_REMOVED", theirs.pointer, cause, _KEEP_RULE))
+        return found
 
     def _required(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> Iterator[Break]:
         written = _names(writer.source.get("required"))
@@ -277,7 +348,7 @@ class JsonRules:
         )
         for name, needed in ours.items():
             new, old = _names(needed).keys(), _names(theirs.get(name)).keys()
-            if more := new - old:
+            if (more := new - old) and self._may_have(writer, name):
                 kind = "ADDED" if not old else "EXTENDED" if old <= new else "CHANGED"
                 demand = f"requires {', '.join(sorted(more))} along with {name}"
                 yield self._only(f"DEPENDENCY_ARRAY_{kind}", reader, demand)
@@ -307,12 +378,15 @@ class JsonRules:
         """Check a property or tuple item that the reader's schema declares, but the writer's does
         not."""
         is_forgiven = self.sides.lenient and what == "PROPERTY"
-        if _is_open(writer):
+        if _is_open_for(writer, name, self.sides.budget):
             if ours.kind == "any" or is_forgiven:
                 return []
             cause = f"is not in {self.sides.writer}, which is open, so it can have any value there"
+            kind = f"{what}_ADDED_TO_OPEN_CONTENT_MODEL"
+            if writer.patterns:  # Other registries take such an object for closed.
+                return [Break(kind, ours.pointer, cause, _CLOSE_IT)]
             cause += f". {_CLOSE_IT}" if what == "PROPERTY" else ""
-            return [Break(f"{what}_ADDED_TO_OPEN_CONTENT_MODEL", ours.pointer, cause)]
+            return [Break(kind, ours.pointer, cause)]
         theirs = _covering(writer, name, self.sides.budget)
         found = list((yield ours, theirs)) if theirs else []
         if found and not is_forgiven:
@@ -326,7 +400,7 @@ class JsonRules:
     ) -> Steps[JsonSchemaNode]:
         """Check a property or tuple item that the writer's schema declares, but the reader's does
         not."""
-        if _is_open(reader) or theirs.kind == "nothing":
+        if _is_open_for(reader, name, self.sides.budget) or theirs.kind == "nothing":
             return []
         ours = _covering(reader, name, self.sides.budget)
         found = list((yield ours, theirs)) if ours else []
@@ -406,13 +480,41 @@ def _stays_within(writer: JsonSchemaNode, keyword: str, limit: float) -> bool:
     return False
 
 
+def _fits(writer: JsonSchemaNode, written: str, number_type: str) -> bool:
+    """Return whether an integer of the type `written` is kept within `number_type` by its bounds or
+    its list of values."""
+    if writer.kind != "integer":
+        return False
+    (low, high), (lowest, highest) = NUMBER_TYPES[number_type], NUMBER_TYPES[written]
+    if listed := [one for one in _permitted(writer).values() if isinstance(one, int | float)]:
+        return all(low <= one <= high for one in listed)
+    is_above = low <= lowest or _stays_within(writer, "minimum", low)
+    return is_above and (highest <= high or _stays_within(writer, "maximum", high))
+
+
+def _condition(node: JsonSchemaNode, outer: JsonSchemaNode | None) -> JsonSchemaNode:
+    """Return the condition of an `if`, without the listed values that the object `outer` cannot
+    have. So a condition may gain a value together with its property."""
+    condition = (node.applied or _ANY).target
+    if not outer or condition.kind != "object":
+        return condition
+    properties = dict(condition.properties)
+    for name in properties.keys() & outer.properties.keys():
+        own, possible = properties[name].target, _permitted(outer.properties[name].target)
+        if possible and _permitted(own) and own.source.keys() <= {"enum", "const", "type"}:
+            values = [value for key, value in _permitted(own).items() if key in possible]
+            properties[name] = JsonSchemaNode("enum", own.pointer, {"enum": values})
+    return replace(condition, properties=properties)
+
+
 def _names(value: object) -> dict[str, None]:
     names = value if isinstance(value, list) else []
     return dict.fromkeys(name for name in names if isinstance(name, str))
 
 
 def _permitted(node: JsonSchemaNode) -> dict[Hashable, object]:
-    values = [node.source["const"]] if node.kind == "const" else node.get("enum", list) or []
+    is_const = "const" in node.source and node.kind != "enum"
+    values = [node.source["const"]] if is_const else node.get("enum", list) or []
     return {
         value if type(value) in (int, float) else compact(value, sort_keys=True): value
         for value in values
@@ -428,6 +530,19 @@ def _is_open(node: JsonSchemaNode) -> bool:
     return not node.patterns and not _further_schema(node)
 
 
+def _is_open_for(node: JsonSchemaNode, name: str, budget: Budget) -> bool:
+    return not _further_schema(node) and not _matching(node, name, budget)
+
+
+def _matching(node: JsonSchemaNode, name: str, budget: Budget) -> JsonSchemaNode | None:
+    """Return the schema of the first entry of `patternProperties` that matches `name`."""
+    for pattern, schema in node.patterns.items():
+        budget.look()
+        if matches(pattern, name):
+            return schema
+    return None
+
+
 def _covering(node: JsonSchemaNode, name: str, budget: Budget) -> JsonSchemaNode | None:
     """Return the subschema that the JSON Schema `node` applies to a property or array item `name`
     that it does not declare.
@@ -435,10 +550,8 @@ def _covering(node: JsonSchemaNode, name: str, budget: Budget) -> JsonSchemaNode
     That is the schema of a matching `patternProperties` entry, or else the schema for additional
     properties or items. Returns None if there is neither.
     """
-    for pattern, schema in node.patterns.items():
-        budget.look()
-        if matches(pattern, name):
-            return schema
+    if found := _matching(node, name, budget):
+        return found
     further = _further_schema(node)
     return further if further and further.kind != "nothing" else None
 

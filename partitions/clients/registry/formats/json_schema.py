@@ -84,7 +84,7 @@ class JsonSchema(ParsedSchema):
         return self.normalized
 
     def breaks(self, writer: Self, sides: Sides) -> list[Break]:
-        return compare(JsonRules(sides), self._compared_root, writer._compared_root, sides.budget)
+        return compare(JsonRules(sides), self._compared_root, writer._compared_root, sides)
 
     def type_name(self, payload: bytes) -> str | None:
         return _title(self.root)

@@ -22,6 +22,9 @@ CONNECT_TIMES: Final = {
     _DEBEZIUM + "Timestamp": "timestamp-millis",
     _DEBEZIUM + "MicroTimestamp": "timestamp-micros",
     _DEBEZIUM + "NanoTimestamp": "timestamp-nanos",
+    _DEBEZIUM + "MicroDuration": "duration-micros",
+    _DEBEZIUM + "NanoDuration": "duration-nanos",
+    _DEBEZIUM + "Year": "year",
 }
 """The unit of each of Kafka Connect's times, whose name is Avro's `connect.name`, and JSON Schema's
 `title`."""

@@ -211,7 +211,9 @@ class ProtobufSchema(ParsedSchema):
             raise InvalidSchema("The schema has an option with an invalid value.") from None
         if not self.normalized.strip():
             self.normalized = self.canonical
-        self._root = protobuf_rules.index(self._file, self._loader.files.values())
+        self._root: protobuf_rules.ProtobufType = protobuf_rules.index(
+            self._file, self._loader.files.values()
+        )
         self._normalized_to_store = self.normalized
         if _BASE64.fullmatch(text.strip()) and "map_entry" in self.canonical:
             # A client that sends descriptors, as Python's does, counts the entries of maps in its
@@ -234,7 +236,7 @@ class ProtobufSchema(ParsedSchema):
         return base64.b64encode(protoc.for_libraries(self._file).SerializeToString()).decode()
 
     def breaks(self, writer: Self, sides: Sides) -> list[Break]:
-        return compare(protobuf_rules.ProtobufRules(sides), self._root, writer._root, sides.budget)
+        return compare(protobuf_rules.ProtobufRules(sides), self._root, writer._root, sides)
 
     @cached_property
     def _indexes(self) -> dict[str, tuple[int, ...]]:

@@ -1,7 +1,7 @@
 """Decides which changes of a Protobuf schema are compatible.
 
-Fields are matched by number, and messages by their name within the package. Renaming a field or
-changing an enum is always allowed, since neither changes the wire format.
+Fields are matched by number, and messages by their name within the package. A field or an enum's
+value may get a new name, but a name may not get a new number: records have only the numbers.
 docs/reference/registry.md lists where the verdicts differ from Confluent's.
 """
 
@@ -9,10 +9,10 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
-from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto
+from google.protobuf.descriptor_pb2 import DescriptorProto, EnumDescriptorProto, FileDescriptorProto
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto as Field
 
-from partitions.clients.registry.formats.comparison import Break, Sides, Steps
+from partitions.clients.registry.formats.comparison import NEW_FIELD, Break, Sides, Steps
 from partitions.clients.registry.formats.number_types import holds
 from partitions.clients.registry.formats.protobuf_text import type_name
 
@@ -42,6 +42,13 @@ _NUMBERS: Final = {
     }.items()
     for member in members
 }
+_KEEP_NUMBER: Final = "Keep the number of each name, and give new names unused numbers"
+
+
+@dataclass(eq=False)
+class ProtobufEnum:
+    name: str  # It is without the package.
+    numbers: dict[str, int]
 
 
 @dataclass(eq=False)
@@ -55,7 +62,13 @@ class ProtobufMessage:
     proto: DescriptorProto
     file: FileDescriptorProto
     types: dict[str, ProtobufMessage]  # These are all messages of the schema and its imports.
+    enums: dict[str, ProtobufEnum]  # These are all of their enums.
     nested: dict[str, ProtobufMessage] = field(default_factory=dict)
+    nested_enums: dict[str, ProtobufEnum] = field(default_factory=dict)
+
+    @property
+    def numbers(self) -> dict[str, int]:
+        return {one.name: one.number for one in self.proto.field}
 
     def oneof(self, member: Field) -> str | None:
         if member.HasField("oneof_index") and not member.proto3_optional:
@@ -81,27 +94,59 @@ class ProtobufMessage:
         return f"the field {self.name}.{member.name} (number {member.number})"
 
 
+type ProtobufType = ProtobufMessage | ProtobufEnum
+
+
 def index(file: FileDescriptorProto, imported: Iterable[FileDescriptorProto]) -> ProtobufMessage:
     types: dict[str, ProtobufMessage] = {}
+    enums: dict[str, ProtobufEnum] = {}
 
-    def add(parent: ProtobufMessage, protos: Iterable[DescriptorProto]) -> ProtobufMessage:
+    def add(
+        parent: ProtobufMessage,
+        protos: Iterable[DescriptorProto],
+        enum_protos: Iterable[EnumDescriptorProto],
+    ) -> ProtobufMessage:
         package = f".{parent.file.package}" if parent.file.package else ""
         for proto in protos:
             name = f"{parent.name}.{proto.name}".removeprefix(".")
-            message = add(ProtobufMessage(name, proto, parent.file, types), proto.nested_type)
+            message = ProtobufMessage(name, proto, parent.file, types, enums)
+            add(message, proto.nested_type, proto.enum_type)
             parent.nested[proto.name] = types[f"{package}.{name}"] = message
+        for each in enum_protos:
+            name = f"{parent.name}.{each.name}".removeprefix(".")
+            enum = ProtobufEnum(name, {one.name: one.number for one in each.value})
+            parent.nested_enums[each.name] = enums[f"{package}.{name}"] = enum
         return parent
 
-    roots = [ProtobufMessage("", DescriptorProto(), one, types) for one in (*imported, file)]
-    return [add(root, root.file.message_type) for root in roots][-1]
+    roots = [ProtobufMessage("", DescriptorProto(), one, types, enums) for one in (*imported, file)]
+    return [add(root, root.file.message_type, root.file.enum_type) for root in roots][-1]
 
 
 @dataclass(frozen=True)
 class ProtobufRules:
     sides: Sides
 
-    def __call__(self, reader: ProtobufMessage, writer: ProtobufMessage) -> Steps[ProtobufMessage]:
-        found = [*self._presence(reader, writer), *self._oneofs(reader, writer)]
+    def __call__(self, reader: ProtobufType, writer: ProtobufType) -> Steps[ProtobufType]:
+        if isinstance(reader, ProtobufMessage) and isinstance(writer, ProtobufMessage):
+            return (yield from self._message(reader, writer))
+        return list(self._renumbered(reader, writer))
+
+    def _renumbered(self, reader: ProtobufType, writer: ProtobufType) -> Iterator[Break]:
+        what = "field" if isinstance(reader, ProtobufMessage) else "value"
+        written = writer.numbers
+        for name, number in reader.numbers.items():
+            self.sides.budget.step()
+            if written.get(name, number) != number:
+                kind, location = (
+                    f"{what.upper()}_NUMBER_CHANGED",
+                    f"the {what} {reader.name}.{name}",
+                )
+                numbers = f"number {number}", f"number {written[name]}"
+                yield self._changed(kind, location, *numbers)._replace(cure=_KEEP_NUMBER)
+
+    def _message(self, reader: ProtobufMessage, writer: ProtobufMessage) -> Steps[ProtobufType]:
+        found = [*self._renumbered(reader, writer), *self._presence(reader, writer)]
+        found += self._oneofs(reader, writer)
         if not reader.name and reader.file.package != writer.file.package:
             packages = reader.file.package or "none", writer.file.package or "none"
             found.append(self._changed("PACKAGE_CHANGED", "the package", *packages))
@@ -110,7 +155,12 @@ class ProtobufRules:
             self.sides.budget.step()
             if one.number in written:
                 changes = yield from self._field(reader, one, writer, written[one.number])
-                found += changes or self._newly_required(reader, one, written[one.number])
+                if all(each.cure for each in changes):
+                    changes += self._label_changed(reader, one, written[one.number])
+                found += changes
+        for name, enum in writer.nested_enums.items():
+            if name in reader.nested_enums:
+                found += yield reader.nested_enums[name], enum
         for name, message in writer.nested.items():
             if message.proto.options.map_entry:
                 continue  # Its field has judged it.
@@ -123,7 +173,7 @@ class ProtobufRules:
 
     def _field(
         self, reader: ProtobufMessage, ours: Field, writer: ProtobufMessage, theirs: Field
-    ) -> Steps[ProtobufMessage]:
+    ) -> Steps[ProtobufType]:
         location = "" if reader.proto.options.map_entry else reader.location(ours)
         names = type_name(ours).removeprefix("."), type_name(theirs).removeprefix(".")
         kind = reader.kind(ours)
@@ -137,23 +187,57 @@ class ProtobufRules:
             return [one._replace(field=one.field or location) for one in (yield inner)]
         if _FAMILIES[ours.type] != _FAMILIES[theirs.type]:
             return [self._changed("FIELD_SCALAR_KIND_CHANGED", location, *names)]
-        if ours.type in _NUMBERS and not holds(_NUMBERS[ours.type], _NUMBERS[theirs.type]):
-            changed = self._changed("FIELD_SCALAR_KIND_CHANGED", location, *names)
-            return [changed._replace(cause=f"{changed.cause}, which misreads some numbers")]
+        found = list(self._misread(ours, theirs, location))
+        if ours.type == theirs.type == Field.TYPE_ENUM:
+            found += yield reader.enums[ours.type_name], writer.enums[theirs.type_name]
+        if ours.type == Field.TYPE_ENUM and ours.label == Field.LABEL_REQUIRED:
+            found += self._unset(reader.enums[ours.type_name], writer, theirs, location)
         label, written = reader.label(ours), writer.label(theirs)
         # Repeated numbers are packed, and a reader that expects a single one drops them all.
         differs = label != written and (written == "repeated" or (label and written))
         if differs and location and _FAMILIES[ours.type] != Field.TYPE_STRING:
-            return [
-                self._changed("FIELD_NUMERIC_LABEL_CHANGED", location, label or "single", written)
-            ]
-        return []
+            labels = label or "single", written
+            found.append(self._changed("FIELD_NUMERIC_LABEL_CHANGED", location, *labels))
+        return found
 
-    def _newly_required(self, reader: ProtobufMessage, ours: Field, theirs: Field) -> list[Break]:
-        if ours.label != Field.LABEL_REQUIRED or theirs.label == Field.LABEL_REQUIRED:
-            return []
-        cause = f"is required in {self.sides.reader}, but not in {self.sides.writer}"
-        return [Break("REQUIRED_FIELD_ADDED", reader.location(ours), cause)]
+    def _unset(
+        self, enum: ProtobufEnum, writer: ProtobufMessage, theirs: Field, location: str
+    ) -> Iterator[Break]:
+        """Report a required field whose `enum` lacks a number. That leaves the field unset, and so
+        makes the whole record invalid."""
+        self.sides.budget.look()
+        written = {0, 1} if theirs.type == Field.TYPE_BOOL else None
+        if theirs.type == Field.TYPE_ENUM:
+            written = set(writer.enums[theirs.type_name].numbers.values())
+        if written is None or not written.issubset(enum.numbers.values()):
+            cause = (
+                f"is required, and its enum lacks numbers that it can have in {self.sides.writer}"
+            )
+            cure = "Give the enum all of these numbers"
+            yield Break("REQUIRED_ENUM_NARROWED", location, cause, cure)
+
+    def _misread(self, ours: Field, theirs: Field, location: str) -> Iterator[Break]:
+        """Report a scalar type that lacks values of another type of its family."""
+        if (ours.type, theirs.type) == (Field.TYPE_STRING, Field.TYPE_BYTES):
+            harm = "fails on bytes that are not UTF-8"
+        elif ours.type in _NUMBERS and not holds(_NUMBERS[ours.type], _NUMBERS[theirs.type]):
+            harm = "misreads some numbers"
+        else:
+            return
+        names = type_name(ours).removeprefix("."), type_name(theirs).removeprefix(".")
+        changed = self._changed("FIELD_SCALAR_KIND_CHANGED", location, *names)
+        yield changed._replace(cause=f"{changed.cause}, which {harm}", cure=NEW_FIELD)
+
+    def _label_changed(
+        self, reader: ProtobufMessage, ours: Field, theirs: Field
+    ) -> Iterator[Break]:
+        if theirs.label == Field.LABEL_REPEATED and ours.label != Field.LABEL_REPEATED:
+            single = "single", "repeated"
+            changed = self._changed("FIELD_LABEL_CHANGED", reader.location(ours), *single)
+            yield changed._replace(cause=f"{changed.cause}, which keeps one value", cure=NEW_FIELD)
+        if ours.label == Field.LABEL_REQUIRED and theirs.label != Field.LABEL_REQUIRED:
+            cause = f"is required in {self.sides.reader}, but not in {self.sides.writer}"
+            yield Break("REQUIRED_FIELD_ADDED", reader.location(ours), cause)
 
     def _presence(self, reader: ProtobufMessage, writer: ProtobufMessage) -> Iterator[Break]:
         ours = {one.number for one in reader.proto.field}

@@ -88,6 +88,10 @@ class ParsedSchema(ABC):
         """Return the current name for each former name of one of `type_names`."""
         return {}
 
+    def nested_aliases(self) -> dict[str, str]:
+        """Return the current name for each former name of any type, however deeply nested."""
+        return {}
+
     @abstractmethod
     def type_name(self, payload: bytes) -> str | None:
         """Return the type of the value that starts with `payload`, or raise InvalidData."""

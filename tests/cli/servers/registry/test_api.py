@@ -471,6 +471,23 @@ async def test_metadata_alone_a_null_mode_and_an_import_that_is_not_normalized(r
     assert await rest("GET /mode/t") == 40409
 
 
+async def test_an_imported_history_that_the_rules_refuse_stays_and_goes_on(rest: Rest) -> None:
+    def priced(kind: object, doc: str = "") -> dict[str, Any]:
+        fields = [{"name": "price", "type": kind}]
+        return {"schema": json.dumps({"type": "record", "name": "R", "doc": doc, "fields": fields})}
+
+    decimal = {"type": "bytes", "logicalType": "decimal", "precision": 9}
+    history = {1: priced("string"), 2: priced(decimal)}
+    await rest("PUT /config/s", {"compatibility": "FULL_TRANSITIVE"})
+    await rest("PUT /mode/s", {"mode": "IMPORT"})
+    for number, schema in history.items():
+        await rest.register("s", schema | {"id": number, "version": number})
+    await rest("DELETE /mode/s")
+    assert [await rest.register("s", schema) for schema in history.values()] == [(1, 1), (2, 2)]
+    assert await rest("POST /subjects/s/versions", priced("string", "Back.")) == 40901
+    assert await rest.register("s", priced(decimal, "In cents.")) == (3, 3)
+
+
 async def test_a_proto_that_was_stored_with_a_hidden_option_keeps_its_id(rest: Rest) -> None:
     text = """syntax = "proto3"; package shop.shop; import "google/protobuf/descriptor.proto";
     extend google.protobuf.FieldOptions { bool personal = 50001; }

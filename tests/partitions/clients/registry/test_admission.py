@@ -1,4 +1,4 @@
-"""A field that was dropped does not come back with a type that cannot read its old values."""
+"""What a subject's older versions demand of a new one."""
 
 import json
 from functools import partial
@@ -48,3 +48,68 @@ def test_older_versions_restrict_only_types():
 def test_an_old_version_that_cannot_be_parsed_is_passed_over():
     number, dropped, text = map(SCHEMAS["AVRO"], ("long", "", "string"))
     assert conflicts("AVRO", [number, "{", dropped, text]) == {1}
+
+
+def test_an_alias_may_be_dropped_after_one_version():
+    def order(name, *aliases, city="string"):
+        address = record(name, city=(["null", city], None)) if city else record(name)
+        return json.dumps(record(to=(["null", address | {"aliases": aliases}], None)))
+
+    renamed = [order("Addr"), order("Address", "Addr")]
+    assert not conflicts("AVRO", [*renamed, order("Address")])
+    assert not conflicts("AVRO", [*renamed, order("Place", "Address")])
+    assert conflicts("AVRO", [*renamed, order("Address")], "BACKWARD_TRANSITIVE") == {1}
+    dropped = [order("Addr"), order("Address", "Addr", city=None)]
+    assert conflicts("AVRO", [*dropped, order("Address", city="long")]) == {1}
+
+
+def avro(price, **more):
+    fields = {name: (["null", kind], None) for name, kind in {"price": price, **more}.items()}
+    return json.dumps(record(**fields))
+
+
+def protobuf(fields, states="NEW = 0;"):
+    return f'syntax = "proto3"; message M {{ {fields} }} enum State {{ {states} }}'
+
+
+DECIMAL = {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2}
+MISREAD = {
+    "AVRO": [avro("string"), avro(DECIMAL), avro(DECIMAL, note="string")],
+    "PROTOBUF": [
+        protobuf("int32 net = 1; repeated string tag = 3;", "NEW = 0; PAID = 1;"),
+        protobuf("int32 net = 2; string tag = 3;", "NEW = 0; PAID = 2;"),
+        protobuf("int32 net = 2; string label = 3; bool due = 4;", "NEW = 0; PAID = 2;"),
+    ],
+    "JSON": [
+        json.dumps({"type": "array"}),
+        json.dumps({"type": "array", "contains": {"type": "string"}}),
+        json.dumps({"type": "array", "contains": {"type": "string"}, "title": "Tags"}),
+    ],
+}
+"""Each subject's second version misreads its first, and the third is harmless."""
+
+
+@pytest.mark.parametrize("schema_type", MISREAD)
+def test_a_subject_that_already_misreads_a_version_can_evolve(schema_type):
+    for level in ("BACKWARD", "BACKWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE"):
+        assert conflicts(schema_type, MISREAD[schema_type][:2], level) == {1}
+        assert not conflicts(schema_type, MISREAD[schema_type], level)
+
+
+@pytest.mark.parametrize("level", ["BACKWARD", "BACKWARD_TRANSITIVE"])
+@pytest.mark.parametrize("other", ["long", DECIMAL])
+def test_one_misread_field_does_not_excuse_another(level, other):
+    texts = [avro("string", tax="string"), avro(DECIMAL), avro(DECIMAL, tax=other)]
+    assert conflicts("AVRO", texts, level) == {1}
+
+
+def test_a_misread_field_does_not_excuse_what_every_registry_refuses():
+    texts = [avro("string"), *(json.dumps(record(price=DECIMAL, n=n)) for n in ("int", "long"))]
+    assert conflicts("AVRO", texts, "BACKWARD_TRANSITIVE") == {1}
+
+
+@pytest.mark.parametrize("schema_type", MISREAD)
+def test_a_strict_rule_names_its_cure(schema_type):
+    old, new = (formats.parse(schema_type, text) for text in MISREAD[schema_type][:2])
+    found = formats.check("BACKWARD", new, [(1, old)])
+    assert found and all(". Keep th" in one.description for one in found)

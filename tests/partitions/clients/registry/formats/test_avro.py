@@ -86,6 +86,8 @@ RULES = {
         logical("bytes", "big-decimal"),
         "TYPE_MISMATCH",
     ),
+    "a string becomes a decimal": ("string", decimal(5, 2), "TYPE_MISMATCH"),
+    "a decimal becomes bytes": (decimal(5, 2), "bytes", "TYPE_MISMATCH"),
     "a decimal gains digits": (decimal(5, 2), decimal(9, 2), None),
     "a decimal loses digits": (decimal(9, 2), decimal(5, 2), "TYPE_MISMATCH"),
     "a decimal changes its scale": (decimal(9, 2), decimal(9, 3), "TYPE_MISMATCH"),
@@ -108,7 +110,7 @@ def test_only_the_promotions_that_keep_every_value_are_compatible() -> None:
     names = ["null", "boolean", "int", "long", "float", "double", "bytes", "string"]
     fitting = {f"{a}>{b}" for a in names for b in names if a != b and not reasons("AVRO", a, b)}
     numbers = {"int>long", "int>double", "float>double"}
-    assert fitting == numbers | {"string>bytes", "bytes>string"}
+    assert fitting == numbers | {"string>bytes"}
 
 
 def test_the_stored_text_has_one_spelling_and_keeps_the_attributes() -> None:

@@ -152,6 +152,21 @@ RULES = {
         ["TYPE_NARROWED"],
     ),
     "a narrow format is added": (INTEGER, INTEGER | {"format": "int32"}, ["TYPE_NARROWED"]),
+    "a format holds all listed values": (
+        INTEGER | {"enum": [1, 2]},
+        INTEGER | {"enum": [1, 2], "format": "int32"},
+        [],
+    ),
+    "a new property has a rule in one of several conditions": (
+        closed(a=STRING) | {"allOf": [{"if": NEEDS_A, "then": opened(a=STRING)}]},
+        closed(a=STRING, b={}) | {"allOf": [{"if": NEEDS_A, "then": opened(a=STRING, b=STRING)}]},
+        [],
+    ),
+    "a branch may admit what unevaluatedProperties forbids": (
+        MODERN | {"unevaluatedProperties": False, "if": opened(a={}), "then": opened()},
+        MODERN | {"unevaluatedProperties": False, "if": opened(a={}), "then": opened(a=STRING)},
+        ["PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL", "COMBINED_TYPE_SUBSCHEMAS_CHANGED"],
+    ),
     "the widest format is added": (INTEGER, INTEGER | {"format": "int64"}, []),
     "a time of Connect gets another unit": (
         INTEGER | {"title": "io.debezium.time.Timestamp"},

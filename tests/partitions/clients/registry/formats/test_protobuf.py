@@ -27,7 +27,7 @@ def descriptor(schema: formats.ParsedSchema) -> FileDescriptorProto:
 
 
 SCALAR, NAMED = "FIELD_SCALAR_KIND_CHANGED", "FIELD_NAMED_TYPE_CHANGED"
-LABEL = "FIELD_NUMERIC_LABEL_CHANGED"
+LABEL, SINGLE = "FIELD_NUMERIC_LABEL_CHANGED", "FIELD_LABEL_CHANGED"
 TWO, ONEOF = "int32 a = 1; int32 b = 2;", "oneof o { int32 a = 1; int32 b = 2; }"
 AB = "message A {} message B {} "
 RULES_3 = {
@@ -52,7 +52,10 @@ RULES_3 = {
     "a float becomes a double": ("float a = 1;", "double a = 1;", SCALAR),
     "bytes become a message": (AB + "bytes a = 1;", AB + "A a = 1;", "FIELD_KIND_CHANGED"),
     "a field gets another message": (AB + "A a = 1;", AB + "B a = 1;", NAMED),
-    "a string is repeated no more": ("repeated string a = 1;", "optional string a = 1;", None),
+    "a string is repeated no more": ("repeated string a = 1;", "optional string a = 1;", SINGLE),
+    "a message is repeated no more": (AB + "repeated A a = 1;", AB + "A a = 1;", SINGLE),
+    "bytes become a string": ("bytes a = 1;", "string a = 1;", SCALAR),
+    "a name gets another number": ("int32 a = 1;", "int32 a = 2;", "FIELD_NUMBER_CHANGED"),
     "a message is repeated": (AB + "A a = 1;", AB + "repeated A a = 1;", None),
     "a number is repeated no more": ("repeated int32 a = 1;", "int32 a = 1;", LABEL),
     "an optional number is repeated": ("optional int32 a = 1;", "repeated int32 a = 1;", LABEL),
@@ -90,6 +93,11 @@ RULES_2 = {
         AB + "optional A a = 1;",
         AB + "required A a = 1;",
         "REQUIRED_FIELD_ADDED",
+    ),
+    "a required enum loses a value": (
+        "enum E { Z = 0; Y = 1; } required E a = 1;",
+        "enum E { Z = 0; } required E a = 1;",
+        "REQUIRED_ENUM_NARROWED",
     ),
     "a group's field changes": (
         "optional group G = 1 { optional int32 a = 2; }",
