@@ -1,7 +1,8 @@
 """Defines a simulated Kafka client that runs on virtual time, and does its sends in Kafka
 transactions."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from itertools import groupby
 from operator import itemgetter
 from random import Random
@@ -9,7 +10,14 @@ from typing import Any, Final, NamedTuple
 
 from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.members import WorkloadGroup, WorkloadMember
-from jepsen.simulated.client import PARTITION_OF_KEY, PARTITIONS, SEND_US, raise_refusal
+from jepsen.simulated.client import (
+    ONCE_US,
+    PARTITION_OF_KEY,
+    PARTITIONS,
+    SEND_US,
+    SEQUENCES,
+    raise_refusal,
+)
 from jepsen.simulated.member import MemberClient
 from partitions.broker.coordinators.transactions.transaction import LAST_EPOCH
 from partitions.clients.kafka import ClientError
@@ -31,6 +39,13 @@ IMPATIENT: Final = 0.03
 """The probability that a client does not wait for the outcome of its commit or abort. A new client
 then takes over, while the old transaction may still commit."""
 IMPATIENT_US_MAX: Final = 5_000
+KEEPS_EPOCH: Final = 0.75
+"""The share of the producers without KIP-890 that behave like librdkafka."""
+GIVES_UP: Final = 0.3
+"""The probability that such a producer aborts a transaction instead of retrying its writes."""
+STALL_CHANCE: Final = 0.1
+REUSED_SEQUENCES: Final = ErrorCode.UNKNOWN_PRODUCER_ID
+"""Tells a producer to abort and take a new epoch. No anomaly if it has reused sequence numbers."""
 KILLED: Final = Unknown("killed")
 ON_PURPOSE: Final = Failed("on purpose")
 COMMITTED: Final = Exception("committed")
@@ -74,6 +89,9 @@ class SimTransactionClient(MemberClient):
     Some clients are killed before the end of a transaction, and some paused, possibly until another
     one has taken their place. Some transactions are aborted on purpose, and some clients do not
     wait for the outcome.
+
+    Some behave like librdkafka without KIP-890: they abort while writes are unanswered, keep their
+    epoch, and reuse those sequence numbers. Their requests also stall, and arrive late.
     """
 
     _producer: TransactionalProducer
@@ -88,6 +106,9 @@ class SimTransactionClient(MemberClient):
         self._stale = True
         """If True, the producer gets a new epoch before its next transaction."""
         self._replaced = False
+        self._has_reused_sequences = False
+        self._writes_us = SEND_US
+        """How long the current transaction retries its batches and offsets."""
         self._offsets: _Offsets | None = None
         """The consumer offsets to commit with the current transaction, if any."""
         self._before: dict[int, int] = {}
@@ -100,7 +121,10 @@ class SimTransactionClient(MemberClient):
         self._fate = Random(f"transactions/{cluster.seed}/{cluster.new_address()}")
         version = self._fate.choice((1, 2))
         name = f"client-{number}" if number % 2 else f"client-{self._fate.random()}"
-        return cluster.transactional_producer(name, version, TIMEOUT_MS)
+        producer = cluster.transactional_producer(name, version, TIMEOUT_MS)
+        self._keeps_epoch = version == 1 and self._fate.random() < KEEPS_EPOCH
+        producer.network.stall_chance = STALL_CHANCE if self._keeps_epoch else 0
+        return producer
 
     async def invoke(self, f: str, value: Any) -> Any:
         if f in ("assign", "subscribe", "poll"):
@@ -129,7 +153,9 @@ class SimTransactionClient(MemberClient):
         producer = self._producer
         self._offsets, self._before = None, {}
         self._began_us = self._cluster.reactor.now_us()
-        if self._stale or producer.is_unsure:
+        gives_up = self._keeps_epoch and self._fate.random() < GIVES_UP
+        self._writes_us = ONCE_US if gives_up else SEND_US
+        if self._stale or (producer.is_unsure and not self._keeps_epoch):
             try:
                 await producer.start()
             except ClientError as error:
@@ -138,6 +164,7 @@ class SimTransactionClient(MemberClient):
         if producer.identity != self._identity:
             self._identity = producer.identity
             self._sequences = dict.fromkeys(range(PARTITIONS), 0)
+            self._has_reused_sequences = False
 
     async def _run(self, parts: list[Any]) -> list[Any]:
         done = []
@@ -158,17 +185,31 @@ class SimTransactionClient(MemberClient):
             await self._producer.add({PARTITION_OF_KEY[key] for _, key, _ in sends})
         except ClientError as error:
             raise self._lost(error) from error
-        return await super()._send(sends)
+        with self._writing():
+            return await super()._send(sends)
+
+    @contextmanager
+    def _writing(self) -> Iterator[None]:
+        self._producer.patience_us = self._writes_us
+        try:
+            yield
+        finally:
+            self._producer.patience_us = SEND_US
 
     async def _send_to(self, key: int, values: list[int]) -> list[int]:
         offsets: list[int] = []
+        first_sequence = self._sequences[key]
         try:
-            for at in range(0, len(values), RECORDS_MAX):
+            while len(offsets) < len(values) and -1 not in offsets:
+                at = len(offsets)
                 offsets += await super()._send_to(key, values[at : at + RECORDS_MAX])
         except ClientError as error:
             self._lost(error)
             return [-1] * len(values)
-        return offsets
+        if -1 in offsets and self._keeps_epoch:
+            self._sequences[key] = (first_sequence + offsets.index(-1)) % SEQUENCES
+            self._has_reused_sequences = True
+        return offsets + [-1] * (len(values) - len(offsets))
 
     async def _commit(self, member: WorkloadMember, ends: Mapping[int, int]) -> None:
         who = SimCommitter(self._group.name, *member.identity)
@@ -198,7 +239,8 @@ class SimTransactionClient(MemberClient):
             if problem is None:
                 problem = await self._stumble()
             if problem is None and self._offsets is not None:
-                await self._producer.commit_offsets(*self._offsets)
+                with self._writing():
+                    await self._producer.commit_offsets(*self._offsets)
                 problem = await self._stumble()
         except ClientError as error:
             problem = self._lost(error)
@@ -209,9 +251,10 @@ class SimTransactionClient(MemberClient):
         except ClientError as error:
             if problem is None or error.code is not ErrorCode.INVALID_TXN_STATE:
                 return self._lost(error)
+            self._stale = True
         if problem is None:
             return COMMITTED
-        self._stale = problem is not ON_PURPOSE
+        self._stale |= problem is not ON_PURPOSE and not self._keeps_epoch
         return Failed(str(problem))
 
     async def _stumble(self) -> Exception | None:
@@ -238,6 +281,8 @@ class SimTransactionClient(MemberClient):
             and self._identity.epoch >= OLD_EPOCH
         )
         is_over = may_be_over and (error.code is TIMED_OUT or has_lost_id)
-        if error.code not in EXCLUDED and not is_over:
+        is_reuse = error.code is REUSED_SEQUENCES and self._has_reused_sequences
+        self._stale |= not error.retriable
+        if error.code not in EXCLUDED and not is_over and not is_reuse:
             raise_refusal(error)
         return Unknown(str(error))

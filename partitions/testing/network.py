@@ -21,6 +21,12 @@ BREAK_CHANCES: Final = (0, 0.02, 0.2)
 BREAK_WITHIN_US: Final = 2_000
 """A drawn break comes up to this long after its request, so that some of the requests in flight
 have taken effect, and others have not."""
+STALLED: Final = (wire.ApiKey.PRODUCE, wire.ApiKey.TXN_OFFSET_COMMIT, wire.ApiKey.END_TXN)
+STALLS_US: Final = (1, 30_000, 100_000, 300_000, 3_000_000)
+"""A stalled request arrives within one of these times after its client has lost the connection.
+With the first, only the response is lost."""
+LINGER_US: Final = 1_000_000
+"""The broker's end of a stalled connection stays open this long after the last request."""
 _CLOSED: Final = "the connection was closed without a response"
 
 
@@ -42,6 +48,9 @@ class SimNetwork:
         """The chance that a request which overlaps with another breaks their connection."""
         self.breaks = 0
         """The connections that `break_chance` has broken with several requests in flight."""
+        self.stall_chance = 0.0
+        """The chance that a request of `STALLED`, with those behind it, hangs in a proxy. That
+        drops the client's connection, and delivers the requests later."""
         self.world = world
         self.address = address
         self.client_id = f"client{address}"
@@ -95,6 +104,7 @@ class SimConnection:
         self._stream: Stream[bytes] | None = None
         self._depths = deque[int]()
         """For each request in flight, the length of the chain of round trips that it ends."""
+        self._stalled: list[bytes] = []
         self._deadline_s = math.inf
         self._timer: Timer | None = None
 
@@ -133,7 +143,7 @@ class SimConnection:
         return _Response(partial(self._result, call, done))
 
     def close(self) -> None:
-        if self._stream is not None:
+        if self._stream is not None and not self._stalled:
             self._stream.close()
         self._end()
 
@@ -147,13 +157,41 @@ class SimConnection:
         network, reactor = self._network, self._world.reactor
         for frame in self._pipeline.start(network.now_s()):
             assert self._stream is not None
-            self._world.send(self._stream, frame)
+            if self._stalled or self._stalls(frame):
+                self._stall(self._stream, frame)
+            else:
+                self._world.send(self._stream, frame)
             self._depths.append(network.round_trips + 1)
             may_break = network.break_chance > 0 and len(self._depths) > 1
             if may_break and reactor.random.random() < network.break_chance:
                 delay_us = reactor.random.randrange(BREAK_WITHIN_US)
                 reactor.post_at(reactor.now_us() + delay_us, self._break)
         self._set_timer()
+
+    def _stalls(self, frame: bytes) -> bool:
+        chance = self._network.stall_chance
+        if not chance or wire.peek_header(frame[4:])[0] not in STALLED:
+            return False
+        return self._world.reactor.random.random() < chance
+
+    def _stall(self, stream: Stream[bytes], frame: bytes) -> None:
+        reactor = self._world.reactor
+
+        def drop() -> None:
+            self._world.note(self._network.address, "stall", self._node)
+            self._stream, stream.on_item = None, lambda data: None
+            self._end()
+            delay_us = reactor.random.randrange(reactor.random.choice(STALLS_US))
+            reactor.post_at(reactor.now_us() + delay_us, deliver)
+
+        def deliver() -> None:
+            for each in self._stalled:
+                self._world.send(stream, each)
+            reactor.post_at(reactor.now_us() + LINGER_US, stream.close)
+
+        if not self._stalled:
+            reactor.post_at(reactor.now_us() + BREAK_WITHIN_US, drop)
+        self._stalled.append(frame)
 
     def _set_timer(self) -> None:
         deadline_s = self._pipeline.deadline_s()

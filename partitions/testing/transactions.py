@@ -53,7 +53,7 @@ class TransactionalProducer(SimClient):
 
     @property
     def is_unsure(self) -> bool:
-        """Return whether an unanswered request could still arrive, and act on a later transaction.
+        """Return whether an unanswered request could still arrive during a later transaction.
 
         That only happens in transaction version 1, where transactions share an epoch. Calling
         `start` prevents it.
