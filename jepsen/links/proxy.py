@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 
 import trio
 
-from jepsen.links.relay import PassThrough, Relay, RelayedChunk
+from jepsen.links.relay import CLIENT_DROPPED, PassThrough, Relay, RelayedChunk
 from raftlog import free_ports, system
 from raftlog.system import Address
 
@@ -179,6 +179,12 @@ class _Connection:
         with suppress(trio.BrokenResourceError):
             while data := await side.receive_some(READ_BYTES):
                 for chunk in relay(data):
+                    if chunk is CLIENT_DROPPED:
+                        with suppress(OSError):  # it has left
+                            self._client.socket.shutdown(socket.SHUT_RDWR)
+                        continue
+                    if chunk.until is not None:
+                        await chunk.until()
                     queue = self._to_client if chunk.to_client else self._to_server
                     await queue.put(chunk.data, chunk.after_s)
         await onward.put(b"")  # the other side still has to receive the queued data

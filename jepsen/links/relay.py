@@ -3,7 +3,7 @@
 A relay does no I/O: the proxy has the sockets and the clock.
 """
 
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Final, NamedTuple, Protocol
 
 
@@ -15,9 +15,13 @@ class RelayedChunk(NamedTuple):
     """The bytes to forward. Empty data closes the connection."""
     to_client: bool
     after_s: float = 0.0
+    until: Callable[[], Awaitable[object]] | None = None
+    """The proxy awaits this first, and reads nothing more from the chunk's source meanwhile."""
 
 
 CLOSED: Final = RelayedChunk(b"", to_client=True)
+CLIENT_DROPPED: Final = RelayedChunk(b"", to_client=False)
+"""Closes only the client's side. The relay's next chunks still reach the server."""
 
 
 class Relay(Protocol):

@@ -6,6 +6,7 @@ One replica:
   the partition's Raft group.
 - `admission` decides who may append, and `min_insync` enforces a `min.insync.replicas` above the
   majority.
+- `producer_connections` recognizes delayed requests of transactional producers.
 - `watchers` and `watermark_calls` notify waiters of changes. `traffic` counts bytes, and
   `tier_state` describes the state of tiered storage.
 

@@ -11,6 +11,7 @@ from typing import NamedTuple, Protocol
 
 from metadata.cluster.settings import TopicConfig
 from metadata.cluster.settings.kinds import PartitionWriter
+from partitions.broker.replicas.producer_connections import ProducerConnections
 from partitions.broker.storage import AbortedTransaction, TransactionEnd
 from partitions.broker.storage.histories import LogHistory
 from partitions.broker.storage.reading import TimeSearch
@@ -238,6 +239,13 @@ class Replica(Protocol):
 
     def in_transaction(self, producer_id: int, epoch: int) -> bool:
         """Return whether the producer has an open transaction in this partition, in this epoch."""
+
+    @property
+    def connections(self) -> ProducerConnections:
+        """The connections of the producers without KIP-890, by producer id, in this leadership."""
+
+    def epoch_of(self, producer_id: int) -> int:
+        """Return the epoch of the producer's last batch or marker, or NO_EPOCH if it is unknown."""
 
     def last_batch_of(self, producer_id: int) -> int:
         """Return the offset of the producer's last batch or marker, or NO_OFFSET if the producer is

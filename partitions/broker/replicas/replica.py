@@ -40,6 +40,7 @@ from partitions.broker.replicas.interface import (
 )
 from partitions.broker.replicas.min_insync import InsyncGate, above_majority, has_one_voter
 from partitions.broker.replicas.offline import offline_if_damaged, report_kept, storage_error
+from partitions.broker.replicas.producer_connections import ProducerConnections
 from partitions.broker.replicas.traffic import ReplicaTraffic
 from partitions.broker.replicas.watchers import ReplicaWatchers
 from partitions.broker.storage import AbortedTransaction, Duplicate, PartitionLog, TransactionEnd
@@ -47,6 +48,7 @@ from partitions.broker.storage.arrivals import ahead_ms, is_ahead, is_late
 from partitions.broker.storage.compaction.adoption import Compactable
 from partitions.broker.storage.compaction.job import CompactedSegment, CompactionJob
 from partitions.broker.storage.empty_batches import is_one_empty_batch
+from partitions.broker.storage.errors import OutOfOrderSequence
 from partitions.broker.storage.histories import LogHistory, histories_of, last_rewind
 from partitions.broker.storage.log.saved_states import StatesScan
 from partitions.broker.storage.log.uploads import UploadPlanner
@@ -85,6 +87,13 @@ from raftlog.types import Buffer, Entry, EntryKind, Role, SnapshotMeta
 OnAppend = Callable[[AppendOutcome], None]
 _PAUSED_AGAIN_US = 100_000
 _PRODUCER_EPOCH_MAX = 2**15 - 1
+_LEADER_MOVED = AppendOutcome(
+    ErrorCode.NOT_LEADER_OR_FOLLOWER,
+    NO_OFFSET,
+    NO_TIMESTAMP,
+    NO_OFFSET,
+    "leadership moved before the batch was committed; it may still become visible",
+)
 
 
 def _tell_if_done(on_done: Callable[[bool], None], result: Outcome) -> None:
@@ -110,6 +119,7 @@ class PartitionReplica:
         "_trim_check",
         "_watchers",
         "config",
+        "connections",
         "creation",
         "delay_partition",
         "group_handle",
@@ -150,6 +160,7 @@ class PartitionReplica:
         self.leader_epoch = -1
         self.high_watermark = max(log.log_start_offset, log.snapshot().position.offset)
         self.traffic = ReplicaTraffic()
+        self.connections = ProducerConnections(0)
         self.delay_partition: DelayHooks | None = None
         self.group_handle: Group
         self._admitted: tuple[PartitionWriter, ...] = ()
@@ -310,6 +321,8 @@ class PartitionReplica:
         if header.producer_id >= 0:
             duplicate = self._check_sequence(header)
             if duplicate is not None:
+                if header.transactional:
+                    on_done = partial(self._answer_if_leading, on_done)
                 return self._answer_duplicate(duplicate, wanted, on_done if waits else None)
         if writer is PartitionWriter.DELIVERY:  # Delay topics use `append_delivered`.
             self._guard.take_dead_letters(len(batch))
@@ -430,7 +443,12 @@ class PartitionReplica:
 
     def end_transaction(self, end: TransactionEnd, on_done: OnAppend) -> None:
         wanted = self._admit(PartitionWriter.MARKER)
-        if not self.config.state.writes_markers or not self.log.producers.check_end(end):
+        is_needed = self.config.state.writes_markers and self.log.producers.check_end(end)
+        if end.epoch_is_new:
+            self.connections.forget(end.producer_id)
+        else:
+            self.connections.ended(end.producer_id, self._reactor.now_us(), commits=end.commits)
+        if not is_needed:
             # No new marker is needed. Still wait until the producer's last write is committed,
             # since that may be the marker of an earlier attempt.
             outcome = AppendOutcome(ErrorCode.NONE, NO_OFFSET, NO_TIMESTAMP, NO_OFFSET)
@@ -473,6 +491,10 @@ class PartitionReplica:
     def knows_producer(self, producer_id: int) -> bool:
         return self.log.producers.state(producer_id) is not None
 
+    def epoch_of(self, producer_id: int) -> int:
+        state = self.log.producers.state(producer_id)
+        return NO_EPOCH if state is None else state.epoch
+
     def last_batch_of(self, producer_id: int) -> int:
         state = self.log.producers.state(producer_id)
         return NO_OFFSET if state is None else state.offset
@@ -500,8 +522,36 @@ class PartitionReplica:
         ]
 
     def _check_sequence(self, header: BatchHeader) -> Duplicate | None:
-        verdict = self.log.producers.check(header)
-        return verdict if isinstance(verdict, Duplicate) else None
+        try:
+            verdict = self.log.producers.check(header)
+        except OutOfOrderSequence:
+            self._check_not_reused(header)
+            raise
+        if not isinstance(verdict, Duplicate):
+            return None
+        self._check_not_reused(header)
+        return verdict
+
+    def _check_not_reused(self, header: BatchHeader) -> None:
+        """Raise KafkaError if an ended transaction has used the batch's first sequence number.
+
+        A client that aborts while a batch is unanswered may use its numbers again. The error makes
+        librdkafka abort once more, and take a new epoch.
+        """
+        begin = self.log.transactions.open.get(header.producer_id, self.log.end)
+        if header.transactional and self.log.producers.was_used(header, below=begin):
+            raise KafkaError(
+                ErrorCode.UNKNOWN_PRODUCER_ID,
+                f"producer {header.producer_id} has used sequence {header.base_sequence} in an "
+                "earlier transaction: abort this one, and take a new epoch",
+            )
+
+    def _answer_if_leading(self, on_done: OnAppend, outcome: AppendOutcome) -> None:
+        """Answer a duplicate only if no other leader can have ended its original's transaction."""
+        if outcome.error is ErrorCode.NONE:
+            self.confirm(lambda leads: on_done(outcome if leads else _LEADER_MOVED))
+        else:
+            on_done(outcome)
 
     def _answer_duplicate(
         self, duplicate: Duplicate, wanted: int, on_done: OnAppend | None
@@ -558,18 +608,7 @@ class PartitionReplica:
         on_done(failed if error else outcome)
 
     def _appended(self, outcome: AppendOutcome, on_done: OnAppend, result: Outcome) -> None:
-        if result is Outcome.DONE:
-            on_done(outcome)
-            return
-        on_done(
-            AppendOutcome(
-                ErrorCode.NOT_LEADER_OR_FOLLOWER,
-                NO_OFFSET,
-                NO_TIMESTAMP,
-                NO_OFFSET,
-                "leadership moved before the batch was committed; it may still become visible",
-            )
-        )
+        on_done(outcome if result is Outcome.DONE else _LEADER_MOVED)
 
     def delete_records(self, offset: int, on_done: Callable[[TrimOutcome], None]) -> None:
         """Move the log start up to `offset`; -1 means the high watermark."""
@@ -749,6 +788,7 @@ class PartitionReplica:
     def _resign(self) -> None:
         if self.is_leader:
             self.is_leader = False
+            self.connections = ProducerConnections(self._reactor.now_us())
             self._led(self)
 
     def _trimmed(self, on_done: Callable[[TrimOutcome], None], result: Outcome) -> None:
@@ -896,6 +936,7 @@ class PartitionReplica:
         if leads and not (self.is_leader and self.leader_epoch == state.term):
             self.is_leader, self.leader_epoch = True, state.term
             self._arrival_ms = self.log.segments[-1].arrival_before(self.log.end + 1)
+            self.connections = ProducerConnections(self._reactor.now_us())
             self._abort_rewound_transactions()
             self._led(self)
         elif not leads:

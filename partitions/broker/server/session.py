@@ -80,6 +80,8 @@ from raftlog.types import Buffer
 _WITH_RECORDS = (int(wire.ApiKey.PRODUCE), int(wire.ApiKey.IMPORT_BATCHES))
 _FETCHES = (wire.ApiKey.FETCH, wire.ApiKey.SHARE_FETCH)
 _PRODUCE = int(wire.ApiKey.PRODUCE)
+_METADATA = int(wire.ApiKey.METADATA)
+_FIND_COORDINATOR = int(wire.ApiKey.FIND_COORDINATOR)
 _API_VERSIONS = int(wire.ApiKey.API_VERSIONS)
 _AUTHENTICATE = int(wire.ApiKey.SASL_AUTHENTICATE)
 AUTHENTICATION_APIS = frozenset({_API_VERSIONS, int(wire.ApiKey.SASL_HANDSHAKE), _AUTHENTICATE})
@@ -126,6 +128,7 @@ class KafkaSession:
         "_bare",
         "_buffered",
         "_connected_us",
+        "_in_use_us",
         "_consuming",
         "_counters",
         "_delayed",
@@ -221,6 +224,7 @@ class KafkaSession:
         self._requests = self._received_bytes = self._sent_bytes = 0
         self.connection_id = connection_id
         self._connected_us = services.reactor.now_us()
+        self._in_use_us = -1
         self.peer = peer
         self.address = peer.rpartition(":")[0]
         self._meter = ConnectionMeter(services.client_traffic, self.address)
@@ -562,7 +566,9 @@ class KafkaSession:
         now_us, meter = self._services.reactor.now_us(), self._meter
         self._last_request_us = now_us
         if api.key == _PRODUCE:
-            self.has_produced = True
+            self.has_produced, self._in_use_us = True, now_us
+        elif api.key in (_METADATA, _FIND_COORDINATOR):
+            self._in_use_us = now_us
         speed = self._speed
         # A small write says little about the client's speed, and other small requests say nothing.
         best = BEST if size > CONTENDED_READ_BYTES else PROVEN if api.overlaps else 0
@@ -588,6 +594,7 @@ class KafkaSession:
             self._on_fault,
             usage,
             self._connected_us,
+            self._in_use_us,
         )
         self._requests += 1
         counters = self._counters.of(api.key)

@@ -43,6 +43,7 @@ from partitions.broker.replicas.interface import (
 )
 from partitions.broker.replicas.leadership_transfers import Begun, LeadershipTransfer
 from partitions.broker.replicas.partition_retention import Limit, Limits, LimitSource
+from partitions.broker.replicas.producer_connections import ProducerConnections
 from partitions.broker.replicas.tier_state import TakeOver
 from partitions.broker.replicas.watchers import ReplicaWatchers
 from partitions.broker.security import (
@@ -169,6 +170,7 @@ class FakeReplica:
         self.aborted: list[AbortedTransaction] = []
         self.open: dict[int, int] = {}
         """Epochs of producers with an open transaction."""
+        self.connections = ProducerConnections(0)
         self.ends: list[tuple[TransactionEnd, Callable[[AppendOutcome], None]]] = []
         self.confirms: list[Callable[[bool], None]] = []
         self.watchers: dict[int, Callable[[], None]] = {}
@@ -182,6 +184,9 @@ class FakeReplica:
 
     def in_transaction(self, producer_id: int, epoch: int) -> bool:
         return self.open.get(producer_id) == epoch
+
+    def epoch_of(self, producer_id: int) -> int:
+        return self.open.get(producer_id, -1)
 
     def last_batch_of(self, producer_id: int) -> int:
         headers = [parse_header(batch) for batch in self.batches]

@@ -12,6 +12,7 @@ from partitions.broker.api.consumer_groups.offset_checks import PartitionResult,
 from partitions.broker.api.consumer_groups.services import GroupServices
 from partitions.broker.api.framework.context import Answer, RequestContext, guarded
 from partitions.broker.api.framework.gather import Gather
+from partitions.broker.api.transactions.delayed_writes import admits_write
 from partitions.broker.api.transactions.errors import shown
 from partitions.broker.coordinators.groups.coordinator import GroupCoordinator
 from partitions.broker.coordinators.groups.kinds import Classic
@@ -35,6 +36,9 @@ TOPIC_ID_VERSION = 10
 """From this version, OffsetCommit and OffsetFetch identify topics by id (KIP-848)."""
 ADDS_OFFSETS_VERSION = 5
 """From this version, TxnOffsetCommit needs no AddOffsetsToTxn before it (KIP-890)."""
+LOADING_VERSION = 2
+"""From this version, a TxnOffsetCommit that has to be repeated gets COORDINATOR_LOAD_IN_PROGRESS.
+KafkaJS, with version 1, repeats it only after UNKNOWN_TOPIC_OR_PARTITION."""
 TRANSACTION_TOPIC_ID_VERSION = 6
 """From this version, TxnOffsetCommit has topic ids, and the same errors as OffsetCommit
 (KIP-1319)."""
@@ -161,6 +165,15 @@ def commit_in_transaction(
         request.member_id, request.group_instance_id, request.generation_id_or_member_epoch
     )
 
+    def check_delayed() -> ErrorCode:
+        offsets = frozenset([(at, each.offset) for at, each in wanted.offsets.items()])
+        write, now_us = hash((request.group_id, offsets)), services.reactor.now_us()
+        if admits_write(coordinator.replica, context, *producer, write, now_us):
+            return ErrorCode.NONE
+        if context.api_version < LOADING_VERSION:
+            return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        return ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+
     def begin(settled: Done) -> None:
         """Write the offsets as part of the producer's transaction, and call `settled` with the
         error code.
@@ -181,6 +194,8 @@ def commit_in_transaction(
                     # A marker has ended the transaction here while its coordinator was being asked.
                     # A write now would open a transaction that nobody ends.
                     error = error or ErrorCode.INVALID_TXN_STATE
+            if error is ErrorCode.NONE and not adds:
+                error = check_delayed()
             if error is ErrorCode.NONE:
                 told = guarded(context, done)
                 error = coordinator.commit(request.group_id, member, wanted.offsets, told, producer)

@@ -13,7 +13,8 @@ A batch passes these stages, and is copied if it has to wait in one of the first
 2. `schema_checks` looks up its schemas, if the topic validates them.
 3. `transactional_batches` has the transaction coordinator admit it, if it opens a transaction here.
 4. The replica appends it, unless it follows a refused batch (`refused_batches`), or may have
-   overtaken its producer's first (`unknown_producers`).
+   overtaken its producer's first (`unknown_producers`), or may belong to an earlier transaction
+   (`delayed_writes`).
 
 While this broker is handing over a leadership, the response to a refused batch waits until the new
 leader is known. The client then continues there at once, instead of retrying here after its
@@ -36,7 +37,7 @@ from partitions.broker.api.data.record_checks import (
     RecordsRefused,
 )
 from partitions.broker.api.data.services import DataServices
-from partitions.broker.api.data.transactional_batches import TransactionalBatches
+from partitions.broker.api.data.transactional_batches import ADDS_VERSION, TransactionalBatches
 from partitions.broker.api.data.unknown_producers import SAFE_RETRY_VERSION
 from partitions.broker.api.framework.context import Answer, CloseConnection, RequestContext, guarded
 from partitions.broker.api.framework.coroutines import run_part
@@ -46,6 +47,7 @@ from partitions.broker.api.framework.leader_watch import LeaderWatch
 from partitions.broker.api.framework.leadership import (
     asked_topic,
 )
+from partitions.broker.api.transactions.delayed_writes import admits_write
 from partitions.broker.replicas.admission import check_writer
 from partitions.broker.replicas.interface import NO_OFFSET, AppendOutcome, Replica
 from partitions.broker.security import Operation, topic_resource, transaction_resource
@@ -478,6 +480,8 @@ class _Produce(Gather[schema.ProduceResponse | None]):
             after_refused = self._services.refused_batches.error_after(origin, header)
             if not replica.knows_producer(header.producer_id):
                 self._check_unknown_producer(replica, header, after_refused)
+        if header.transactional and self._context.api_version < ADDS_VERSION:
+            self._check_delayed(replica, header, after_refused)
         answer.error_code = _OPEN_CODE
         answer.error_message = _OPEN_MESSAGE
         size = len(records)
@@ -492,6 +496,23 @@ class _Produce(Gather[schema.ProduceResponse | None]):
             self.expect()
         else:
             self.fill(topic, answer, outcome, size)
+
+    def _check_delayed(
+        self, replica: Replica, header: BatchHeader, after_refused: ErrorCode | None
+    ) -> None:
+        """Raise KafkaError if the batch of a producer without KIP-890 may belong to an earlier
+        transaction, or may continue the sequence numbers of one."""
+        producer_id, epoch = header.producer_id, header.producer_epoch
+        content = None if self._context.api_version >= SAFE_RETRY_VERSION else header.crc
+        now_us = self._services.reactor.now_us()
+        if not admits_write(
+            replica, self._context, producer_id, epoch, header.base_sequence, now_us, content
+        ):
+            text = "this may be a delayed batch of an earlier transaction: send it again"
+            raise KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, text)
+        # If the refused batch has reused the numbers of an aborted one, it has left no gap.
+        if after_refused is not None and not replica.in_transaction(producer_id, epoch):
+            raise _follows_refused(after_refused, header)
 
     def _check_unknown_producer(
         self, replica: Replica, header: BatchHeader, after_refused: ErrorCode | None

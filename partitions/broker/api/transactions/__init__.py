@@ -7,6 +7,7 @@ transaction's records and offsets are written by `data.produce` and `consumer_gr
     init_producer_id  InitProducerId; start reading here
     partitions        AddPartitionsToTxn and AddOffsetsToTxn
     end_txn           EndTxn
+    delayed_writes    recognizes batches and offsets of an earlier transaction
     write_markers     WriteTxnMarkers
     describe          DescribeTransactions and ListTransactions
     errors            translates error codes for older clients

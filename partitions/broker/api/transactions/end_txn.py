@@ -13,9 +13,10 @@ from partitions.broker.api.framework.gather import Gather
 from partitions.broker.api.transactions.errors import OPEN, shown
 from partitions.broker.api.transactions.services import TransactionServices
 from partitions.broker.coordinators.runtime.open_changes import Producer
-from partitions.broker.coordinators.transactions.connections import RequestConnection
+from partitions.broker.coordinators.transactions.connections import NEVER
 from partitions.broker.coordinators.transactions.coordinator import MARKERS_US, STALE_CONNECTION
 from partitions.broker.coordinators.transactions.transaction import BUMPS_EPOCH
+from partitions.broker.replicas.producer_connections import RequestConnection
 from partitions.broker.security import Operation, transaction_resource
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.wire import end_txn as schema
@@ -26,6 +27,9 @@ FENCED_VERSION, ABORTABLE_VERSION = 2, 4
 EPOCH_VERSION = 5
 """From this version, an EndTxn response has the producer epoch for the next transaction
 (KIP-890)."""
+REPEATED_VERSION = 2
+"""All known clients with this version repeat an EndTxn whose connection is closed. KafkaJS, which
+does not, has version 1."""
 _Response = schema.EndTxnResponse
 
 
@@ -41,9 +45,12 @@ def handle(
     gather: Gather[_Response] = Gather()
     producer = Producer(request.producer_id, request.producer_epoch)
     connection = RequestConnection(context.connection_id, context.connected_us)
+    in_use_us = context.in_use_us if context.api_version < REPEATED_VERSION else NEVER
 
     async def end() -> None:
-        decide = partial(coordinator.end, name, producer, request.committed, version, connection)
+        decide = partial(
+            coordinator.end, name, producer, request.committed, version, connection, in_use_us
+        )
         error, (body.producer_id, body.producer_epoch) = await Call[tuple[ErrorCode, Producer]](
             lambda done: decide(lambda error, successor: done((error, successor)))
         )

@@ -10,7 +10,7 @@ from partitions.broker.api.framework.gather import Gather
 from partitions.broker.api.transactions.errors import OPEN, shown
 from partitions.broker.api.transactions.services import TransactionServices
 from partitions.broker.coordinators.runtime.open_changes import Producer
-from partitions.broker.coordinators.transactions.connections import RequestConnection
+from partitions.broker.replicas.producer_connections import RequestConnection
 from partitions.broker.security import (
     CLUSTER,
     Operation,

@@ -419,6 +419,11 @@ class GroupCoordinator(PartitionCoordinator):
             self._submit(offset_changes(group_id, offsets), done, producer)
         return error
 
+    @property
+    def replica(self) -> Replica:
+        """This coordinator's partition of `__consumer_offsets`."""
+        return self._replica
+
     @only_reads
     def in_transaction(self, producer: Producer) -> bool:
         """Return whether the producer has an open transaction in this partition of

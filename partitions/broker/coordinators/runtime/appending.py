@@ -137,7 +137,9 @@ class Appender:
         if self._closed:
             self._guard.call_soon(lambda: done(ErrorCode.NOT_COORDINATOR))
         else:
-            self._add_submission(_Submission([], 0, done, end=end))
+            # At once: a write that finds the transaction still open must not follow the marker.
+            self._waiting.append(_Submission([], 0, done, end=end))
+            self._flush()
 
     def _add_submission(self, submission: _Submission) -> None:
         self._waiting.append(submission)

@@ -1,48 +1,62 @@
-"""Recognizes an EndTxn request that may belong to an earlier transaction of its producer.
+"""Applies the rule of `partitions.broker.replicas.producer_connections` to EndTxn.
 
-Without KIP-890, all transactions of a producer share one epoch. If an EndTxn is delayed, the client
-gives up its connection, repeats the request on another, and goes on. The delayed request would then
-end the next transaction.
+A transaction's connection is the one that has last added a partition. If an EndTxn is not current,
+its connection is closed, and a live client repeats the request on a new one.
 
-It cannot have come on the connection that the open transaction uses, where requests keep their
-order, nor on one that was opened after that transaction began. Any other connection is closed. A
-live client repeats its request on a new one, which the sender of a stale copy does not.
+KafkaJS repeats no EndTxn. That matters when its transaction began at another coordinator, and
+commits on an old connection to this one. But a client sends EndTxn only to a broker that it takes
+for the coordinator. So a connection cannot hold a delayed copy if it has been in ordinary use since
+this broker last had that role, unless the client had missed the change all that time. KafkaJS looks
+the coordinator up for each request, and librdkafka and aiokafka have separate connections for
+coordinators, which are never in ordinary use.
 """
 
-from typing import Final, NamedTuple
+from partitions.broker.coordinators.transactions.transaction import Transaction
+from partitions.broker.replicas.producer_connections import ProducerConnections, RequestConnection
 
-
-class RequestConnection(NamedTuple):
-    """The connection on which a request has arrived."""
-
-    id: int
-    opened_us: int
-
-
-_NO_CONNECTION: Final = -1
+NEVER = -1
 
 
 class TransactionConnections:
-    """Knows, for each open transaction of one coordinator, which connections may end it."""
+    """Knows which connections may end the open transactions of one partition of
+    `__transaction_state`. It outlives the coordinators, since the role may return to this broker
+    during a transaction."""
 
-    def __init__(self, now_us: int) -> None:
-        self._inherited = (_NO_CONNECTION, now_us)
-        """Stands for the transactions that began at an earlier coordinator."""
-        self._open: dict[str, tuple[int, int]] = {}
-        """By transactional id: the connection that has last added a partition, and when."""
+    def __init__(self) -> None:
+        self._connections = ProducerConnections(0)
+        self._resigned_us = NEVER
 
-    def added(self, name: str, connection: RequestConnection | None, now_us: int) -> None:
+    def elected(self, now_us: int) -> None:
+        self._connections.distrust_unknown(now_us)
+
+    def resigned(self, now_us: int) -> None:
+        self._resigned_us = now_us
+
+    def added(
+        self, transaction: Transaction, connection: RequestConnection | None, now_us: int
+    ) -> None:
         """Note that partitions were added to a transaction: by the client on `connection`, or
         else by their leader."""
-        if connection is None:
-            self._open.setdefault(name, (_NO_CONNECTION, now_us))
-        else:
-            self._open[name] = (connection.id, now_us)
+        if connection is not None:
+            self._connections.used(_key(transaction), connection, now_us)
+        elif _key(transaction) not in self._connections:
+            self._connections.distrust(_key(transaction), now_us)
 
-    def ended(self, name: str) -> None:
-        self._open.pop(name, None)
+    def ended(self, transaction: Transaction) -> None:
+        self._connections.forget(_key(transaction))
 
-    def may_end(self, name: str, connection: RequestConnection) -> bool:
-        """Return whether an EndTxn on `connection` was surely sent for the open transaction."""
-        own, since_us = self._open.get(name, self._inherited)
-        return connection.id == own or connection.opened_us >= since_us
+    def may_end(
+        self, transaction: Transaction, connection: RequestConnection, in_use_us: int
+    ) -> bool:
+        """Return whether an EndTxn on `connection` was sent for this open transaction.
+
+        `in_use_us` is when the connection was last in ordinary use, or NEVER if that is not to
+        count.
+        """
+        if self._connections.is_current(_key(transaction), connection):
+            return True
+        return _key(transaction) not in self._connections and in_use_us > self._resigned_us
+
+
+def _key(transaction: Transaction) -> tuple[int, int]:
+    return transaction.producer_id, transaction.started_ms

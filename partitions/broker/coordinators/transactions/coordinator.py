@@ -15,10 +15,7 @@ from partitions.broker.coordinators.runtime.loading import Batches
 from partitions.broker.coordinators.runtime.open_changes import NO_PRODUCER, Producer
 from partitions.broker.coordinators.runtime.state import Done, StateChange
 from partitions.broker.coordinators.transactions import records, transaction
-from partitions.broker.coordinators.transactions.connections import (
-    RequestConnection,
-    TransactionConnections,
-)
+from partitions.broker.coordinators.transactions.connections import TransactionConnections
 from partitions.broker.coordinators.transactions.markers import MarkerSender
 from partitions.broker.coordinators.transactions.records import TransactionKey
 from partitions.broker.coordinators.transactions.request_queues import RequestQueues
@@ -31,6 +28,7 @@ from partitions.broker.coordinators.transactions.transaction import (
     TransactionStatus,
 )
 from partitions.broker.replicas.interface import Replica
+from partitions.broker.replicas.producer_connections import RequestConnection
 from partitions.broker.storage import TransactionEnd
 from partitions.broker.storage.histories import last_rewind
 from partitions.protocol.errors import ErrorCode, KafkaError
@@ -115,6 +113,7 @@ class TransactionCoordinator(PartitionCoordinator):
         later: Callable[[Callable[[], None]], None],
         timed_out: Callable[[], None],
         unheard: Unheard,
+        connections: TransactionConnections,
     ) -> None:
         """`timed_out` is called for every transaction that is aborted for its timeout."""
         self._committed = CommittedTransactions()
@@ -125,7 +124,8 @@ class TransactionCoordinator(PartitionCoordinator):
         self._timed_out = timed_out
         self._unheard = unheard
         self._queues = RequestQueues(self._reactor)
-        self._connections = TransactionConnections(self._reactor.now_us())
+        self._connections = connections
+        connections.elected(self._reactor.now_us())
         self._timers = Deadlines[str](self._reactor, self._abort_if_expired, PAUSED_US)
         self._adds: dict[tuple[str, Producer], list[tuple[frozenset[TopicPartition], Done]]] = {}
         """`add_partitions` calls that wait behind earlier requests, by (transactional id,
@@ -190,6 +190,7 @@ class TransactionCoordinator(PartitionCoordinator):
             yield
 
     def _drop(self) -> None:
+        self._connections.resigned(self._reactor.now_us())
         self._timers.clear()
         self._marker_timers.clear()
 
@@ -257,7 +258,7 @@ class TransactionCoordinator(PartitionCoordinator):
     # --- the end of transactions
 
     def _send_markers(self, name: str, current: Transaction) -> None:
-        self._connections.ended(name)
+        self._connections.ended(current)
         end = TransactionEnd(
             current.producer_id,
             current.epoch,
@@ -468,8 +469,8 @@ class TransactionCoordinator(PartitionCoordinator):
         """
 
         def added(error: ErrorCode) -> None:
-            if error is ErrorCode.NONE and self._is_open(name, producer):
-                self._connections.added(name, connection, self._reactor.now_us())
+            if error is ErrorCode.NONE and (ongoing := self._ongoing(name, producer)):
+                self._connections.added(ongoing, connection, self._reactor.now_us())
             done(error)
 
         adds = self._adds.setdefault((name, producer), [])
@@ -522,10 +523,14 @@ class TransactionCoordinator(PartitionCoordinator):
         commits: bool,
         version: int,
         connection: RequestConnection,
+        in_use_us: int,
         done: OnProducer,
     ) -> None:
         """Handle EndTxn: commit or abort the transaction. `done` is called when the decision is
-        committed, before the markers are written. That also holds for a repeated request."""
+        committed, before the markers are written. That also holds for a repeated request.
+
+        `connection` and `in_use_us` are for `TransactionConnections.may_end`.
+        """
         decided = self.get(name)
         if decided is not None and decided.is_ending and decided.commits is commits:
             finished = transaction.finish(decided, decided.updated_ms)
@@ -540,8 +545,8 @@ class TransactionCoordinator(PartitionCoordinator):
             def change(fresh_id: int, now_ms: int) -> Transaction:
                 return transaction.end(current, producer, commits, version, fresh_id, now_ms)
 
-            shares_epoch = version < BUMPS_EPOCH and self._is_open(name, producer)
-            if shares_epoch and not self._connections.may_end(name, connection):
+            ongoing = self._ongoing(name, producer) if version < BUMPS_EPOCH else None
+            if ongoing and not self._connections.may_end(ongoing, connection, in_use_us):
                 done(STALE_CONNECTION, NO_PRODUCER)
             elif current is None or version < BUMPS_EPOCH:
                 self._change(name, current, partial(change, NONE), done)
@@ -550,14 +555,12 @@ class TransactionCoordinator(PartitionCoordinator):
 
         self._queues.enter(name, run, lambda error: done(error, NO_PRODUCER))
 
-    def _is_open(self, name: str, producer: Producer) -> bool:
-        """Return whether this producer has an open transaction."""
+    def _ongoing(self, name: str, producer: Producer) -> Transaction | None:
+        """Return this producer's open transaction, if it has one."""
         current = self.get(name)
-        return (
-            current is not None
-            and current.status is TransactionStatus.ONGOING
-            and producer == (current.producer_id, current.epoch)
-        )
+        if current is None or current.status is not TransactionStatus.ONGOING:
+            return None
+        return current if producer == (current.producer_id, current.epoch) else None
 
     @answers_later()
     def after_commit_markers(self, name: str, done: Done) -> None:

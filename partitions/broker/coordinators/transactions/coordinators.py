@@ -1,11 +1,13 @@
 """Manages the transaction coordinators of one broker, and sums up their statistics."""
 
+from collections import defaultdict
 from collections.abc import Callable
 from typing import NamedTuple
 
 from metadata.cluster.image import MetadataImage
 from partitions.broker.coordinators.runtime.coordinator import CoordinatorState
 from partitions.broker.coordinators.runtime.coordinators import Coordinators
+from partitions.broker.coordinators.transactions.connections import TransactionConnections
 from partitions.broker.coordinators.transactions.coordinator import (
     Allocate,
     TransactionCoordinator,
@@ -53,6 +55,8 @@ class TransactionCoordinators(Coordinators[TransactionCoordinator]):
         self._allocate = allocate
         self._unheard = unheard
         self._timed_out = 0
+        self._connections = defaultdict[int, TransactionConnections](TransactionConnections)
+        """By partition."""
 
     @only_reads
     def find(self, name: str) -> TransactionCoordinator:
@@ -72,6 +76,7 @@ class TransactionCoordinators(Coordinators[TransactionCoordinator]):
             self._slices.later,
             self._count_timeout,
             self._unheard,
+            self._connections[replica.partition],
         )
 
     def _count_timeout(self) -> None:

@@ -194,6 +194,20 @@ class ProducerTable:
         return _repeated(header, state)
 
     @only_reads
+    def was_used(self, header: BatchHeader, *, below: int) -> bool:
+        """Return whether a batch's first sequence number is in one of its producer's last five
+        batches of the same epoch, at an offset below `below`."""
+        state = self._states.get(header.producer_id)
+        if state is None or state.epoch != header.producer_epoch:
+            return False
+        return any(
+            kept.base_offset < below
+            and (header.base_sequence - kept.base_sequence) & _SEQUENCE_MASK
+            < kept.end_offset - kept.base_offset
+            for kept in state.batches
+        )
+
+    @only_reads
     def check_end(self, end: TransactionEnd) -> bool:
         """Return whether a transaction's marker should be appended; False if it was appended
         before.
