@@ -14,14 +14,14 @@ import socket
 import struct
 import threading
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from concurrent.futures import Future
 from contextlib import suppress
 from typing import Final, NamedTuple
 
 import trio
 
-from jepsen.links.relay import CLIENT_DROPPED, PassThrough, Relay, RelayedChunk
+from jepsen.links.relay import PassThrough, Relay, RelayedChunk
 from raftlog import free_ports, system
 from raftlog.system import Address
 
@@ -179,12 +179,12 @@ class _Connection:
         with suppress(trio.BrokenResourceError):
             while data := await side.receive_some(READ_BYTES):
                 for chunk in relay(data):
-                    if chunk is CLIENT_DROPPED:
+                    if chunk.until is not None:
+                        await chunk.until()
+                    if chunk.drops_client:
                         with suppress(OSError):  # it has left
                             self._client.socket.shutdown(socket.SHUT_RDWR)
                         continue
-                    if chunk.until is not None:
-                        await chunk.until()
                     queue = self._to_client if chunk.to_client else self._to_server
                     await queue.put(chunk.data, chunk.after_s)
         await onward.put(b"")  # the other side still has to receive the queued data
@@ -305,6 +305,10 @@ class ProxyThread:
     def call[T](self, function: Callable[[], T]) -> T:
         """Call a function in the proxies' thread. Raises RunFinishedError if it has ended."""
         return trio.from_thread.run_sync(function, trio_token=self._token)
+
+    def wait[T](self, function: Callable[[], Awaitable[T]]) -> T:
+        """Like `call`, for an async function."""
+        return trio.from_thread.run(function, trio_token=self._token)
 
     def open(
         self,

@@ -17,11 +17,12 @@ class RelayedChunk(NamedTuple):
     after_s: float = 0.0
     until: Callable[[], Awaitable[object]] | None = None
     """The proxy awaits this first, and reads nothing more from the chunk's source meanwhile."""
+    drops_client: bool = False
+    """If True, only the client's side is closed. The relay's next chunks still reach the server."""
 
 
 CLOSED: Final = RelayedChunk(b"", to_client=True)
-CLIENT_DROPPED: Final = RelayedChunk(b"", to_client=False)
-"""Closes only the client's side. The relay's next chunks still reach the server."""
+CLIENT_DROPPED: Final = RelayedChunk(b"", to_client=True, drops_client=True)
 
 
 class Relay(Protocol):

@@ -12,6 +12,7 @@ from jepsen.clients.blocking import Work, ask
 from jepsen.clients.client import Unsuitable
 from jepsen.links.kafka_relay import EncryptedRelay, KafkaRelay, RequestFaults
 from jepsen.links.proxies import Proxies
+from jepsen.links.relay import Relay
 from jepsen.systems.brokers import ClientSecurity
 from jepsen.systems.processes import POLL_S, READY_S
 from jepsen.systems.quorate import Quorate
@@ -65,12 +66,14 @@ class Brokers(Quorate):
         of_test: Mapping[str, str] | None = None,
         *,
         secure: bool = False,
+        relay: Callable[[], Relay] | None = None,
     ) -> None:
-        """`of_test` has the broker settings that the test has given."""
+        """`of_test` has the broker settings that the test has given. A `relay` replaces the one
+        that injects `request_faults`."""
         super().__init__(directory, links, nodes)
         self.disks.volumes = None
         self.request_faults = RequestFaults()
-        self.relay = partial(EncryptedRelay if secure else KafkaRelay, self.request_faults)
+        self.relay = relay or partial(EncryptedRelay if secure else KafkaRelay, self.request_faults)
         self.chosen: int | None = None
         """The broker that the next fault should target. Faults aim at the node that the method
         `leader` names, so that method returns this broker, whether it leads or not."""

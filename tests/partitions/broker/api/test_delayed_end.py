@@ -92,6 +92,6 @@ def test_with_an_epoch_for_each_transaction_any_connection_will_do():
 
 
 def test_mutant_that_trusts_every_connection(monkeypatch):
-    monkeypatch.setattr(TransactionConnections, "may_end", lambda self, name, connection: True)
+    monkeypatch.setattr(TransactionConnections, "may_end", lambda *arguments: True)
     with pytest.raises(AssertionError):
         test_only_the_connection_in_use_ends_the_transaction("older")
