@@ -45,8 +45,8 @@ class _Producer:
     seen_us: int
     refused: tuple[tuple[int, Hashable], ...] = ()
     """The writes whose repetition is awaited, each with its connection."""
-    unproven: Hashable = None
-    """The last write on `connection`, if that was not current and could not be refused."""
+    believed_crc: int | None = None
+    """Of the last batch on `connection`, while that is only believed to be alive."""
 
 
 class ProducerConnections:
@@ -93,7 +93,7 @@ class ProducerConnections:
         if not commits:
             self.distrust(producer, now_us)
         elif (known := self._producers.get(producer)) is not None:
-            known.unproven = None
+            known.believed_crc = None
 
     def admits(
         self, producer: Hashable, connection: RequestConnection, write: Hashable, now_us: int
@@ -108,34 +108,34 @@ class ProducerConnections:
         known.refused = (*known.refused[1 - REFUSALS_MAX :], refusal)
         return False
 
-    def admits_on_trust(
+    def believes(
         self,
         producer: Hashable,
         connection: RequestConnection,
-        write: Hashable,
-        content: Hashable,
+        crc: int,
         now_us: int,
+        is_next: bool,
     ) -> bool:
-        """Like `admits`, for a client that must not be refused while its connections work.
+        """Return whether a batch passes without `admits`, because its client must not be refused
+        while its connections work. Only a batch that `is_next` in sequence can be appended.
 
-        The first connection after an abort or a failover is believed. If it was a dead one, the
-        live client follows on another, with other `content`: raise KafkaError then, until the
-        transaction ends.
+        The first connection that appends after an abort or a failover is believed. If it was a dead
+        one, the live client follows on another, with another batch: raise KafkaError then, until
+        the transaction ends.
         """
         known = self._find(producer, now_us)
         if known.connection == _NO_CONNECTION and not self.is_current(producer, connection):
-            known.connection, known.unproven = connection.id, content
-        elif known.unproven is None:
-            return self.admits(producer, connection, write, now_us)
-        elif known.connection == connection.id:
-            known.unproven = content
-        elif known.unproven == content:
-            return self.admits(producer, connection, write, now_us)
-        else:
+            if is_next:
+                known.connection, known.believed_crc = connection.id, crc
+            return True
+        if known.believed_crc is None or known.believed_crc == crc:
+            return False
+        if known.connection != connection.id:
             raise KafkaError(
                 ErrorCode.UNKNOWN_PRODUCER_ID,
                 "the transaction may have got a delayed batch of an aborted one: abort it",
             )
+        known.believed_crc = crc
         return True
 
     def _find(self, producer: Hashable, now_us: int) -> _Producer:

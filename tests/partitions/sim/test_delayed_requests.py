@@ -232,6 +232,14 @@ async def an_old_client_repeats_a_batch_that_was_believed(world):
     assert await world.committed() == [b"second"]
 
 
+async def a_delayed_duplicate_costs_an_old_client_nothing(world):
+    dead, live = [await world.connect(world.leader(TOPIC)) for _ in range(2)]
+    await world.next(commits=False)
+    assert await world.write(dead, 0, b"first", version=KAFKAJS_PRODUCE) == ABORT
+    assert await world.write(live, 1, b"second", version=KAFKAJS_PRODUCE) == OK
+    assert await world.committed() == [b"second"]
+
+
 async def delayed_offsets_of_a_committed_transaction(world):
     dead = await world.connect(world.leader(CONSUMER_OFFSETS))
     live = await world.connect(world.leader(CONSUMER_OFFSETS))
@@ -327,9 +335,9 @@ MUTANTS = [
         delayed_offsets_of_a_committed_transaction,
     ),
     (
-        ProducerConnections.admits_on_trust,
-        "known.unproven == content",
-        "True",
+        ProducerConnections.believes,
+        "known.connection != connection.id",
+        "False",
         an_old_client_must_abort_if_a_delayed_batch_was_believed,
     ),
     (

@@ -47,7 +47,7 @@ from partitions.broker.api.framework.leader_watch import LeaderWatch
 from partitions.broker.api.framework.leadership import (
     asked_topic,
 )
-from partitions.broker.api.transactions.delayed_writes import admits_write
+from partitions.broker.api.transactions.delayed_writes import admits_on_trust, admits_write
 from partitions.broker.replicas.admission import check_writer
 from partitions.broker.replicas.interface import NO_OFFSET, AppendOutcome, Replica
 from partitions.broker.security import Operation, topic_resource, transaction_resource
@@ -503,11 +503,13 @@ class _Produce(Gather[schema.ProduceResponse | None]):
         """Raise KafkaError if the batch of a producer without KIP-890 may belong to an earlier
         transaction, or may continue the sequence numbers of one."""
         producer_id, epoch = header.producer_id, header.producer_epoch
-        content = None if self._context.api_version >= SAFE_RETRY_VERSION else header.crc
-        now_us = self._services.reactor.now_us()
-        if not admits_write(
-            replica, self._context, producer_id, epoch, header.base_sequence, now_us, content
-        ):
+        context, now_us = self._context, self._services.reactor.now_us()
+        if context.api_version >= SAFE_RETRY_VERSION:
+            sequence = header.base_sequence
+            is_admitted = admits_write(replica, context, producer_id, epoch, sequence, now_us)
+        else:
+            is_admitted = admits_on_trust(replica, context, header, now_us)
+        if not is_admitted:
             text = "this may be a delayed batch of an earlier transaction: send it again"
             raise KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, text)
         # If the refused batch has reused the numbers of an aborted one, it has left no gap.

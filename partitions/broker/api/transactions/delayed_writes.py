@@ -6,6 +6,9 @@ from collections.abc import Hashable
 from partitions.broker.api.framework.context import RequestContext
 from partitions.broker.replicas.interface import Replica
 from partitions.broker.replicas.producer_connections import RequestConnection
+from partitions.protocol.records import BatchHeader
+
+_SEQUENCES = 2**31
 
 
 def admits_write(
@@ -15,20 +18,28 @@ def admits_write(
     epoch: int,
     write: Hashable,
     now_us: int,
-    content: Hashable = None,
 ) -> bool:
     """Return whether a write belongs to the open transaction. If not, it must get a retriable
-    error, and its repetition must have an equal `write`.
-
-    With `content`, the client is not refused while its connections work (`admits_on_trust`).
-    """
+    error, and its repetition must have an equal `write`."""
     connection = RequestConnection(context.connection_id, context.connected_us)
     known_epoch = replica.epoch_of(producer_id)
-    if epoch < known_epoch:
-        return True  # The append fences it.
-    if epoch > known_epoch:  # No transaction of this epoch has ended here.
-        replica.connections.used(producer_id, connection, now_us)
-        return True
-    if content is None:
+    if epoch == known_epoch:
         return replica.connections.admits(producer_id, connection, write, now_us)
-    return replica.connections.admits_on_trust(producer_id, connection, write, content, now_us)
+    # No transaction of a later epoch has ended here, and the append fences an earlier one.
+    if epoch > known_epoch:
+        replica.connections.used(producer_id, connection, now_us)
+    return True
+
+
+def admits_on_trust(
+    replica: Replica, context: RequestContext, header: BatchHeader, now_us: int
+) -> bool:
+    """Like `admits_write`, for the batch of a client that must not be refused while its connections
+    work. Raises KafkaError if its transaction must abort."""
+    producer_id, epoch, sequence = header.producer_id, header.producer_epoch, header.base_sequence
+    if epoch == replica.epoch_of(producer_id):
+        connection = RequestConnection(context.connection_id, context.connected_us)
+        is_next = sequence == (replica.last_sequence_of(producer_id) + 1) % _SEQUENCES
+        if replica.connections.believes(producer_id, connection, header.crc, now_us, is_next):
+            return True
+    return admits_write(replica, context, producer_id, epoch, sequence, now_us)
