@@ -19,6 +19,8 @@ from collections.abc import Hashable
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from crc32c import crc32c
+
 from partitions.protocol.errors import ErrorCode, KafkaError
 
 PRODUCERS_MAX: Final = 10_000
@@ -112,7 +114,7 @@ class ProducerConnections:
         self,
         producer: Hashable,
         connection: RequestConnection,
-        crc: int,
+        records: memoryview,
         now_us: int,
         is_next: bool,
     ) -> bool:
@@ -120,23 +122,21 @@ class ProducerConnections:
         while its connections work. Only a batch that `is_next` in sequence can be appended.
 
         The first connection that appends after an abort or a failover is believed. If it was a dead
-        one, the live client follows on another, with another batch: raise KafkaError then, until
-        the transaction ends.
+        one, the live client follows on another, with other `records` under the same sequence
+        numbers: raise KafkaError then.
         """
         known = self._find(producer, now_us)
-        if known.connection == _NO_CONNECTION and not self.is_current(producer, connection):
+        is_first = known.connection == _NO_CONNECTION and not self.is_current(producer, connection)
+        if is_first or (known.believed_crc is not None and known.connection == connection.id):
             if is_next:
-                known.connection, known.believed_crc = connection.id, crc
+                known.connection, known.believed_crc = connection.id, crc32c(records)
             return True
-        if known.believed_crc is None or known.believed_crc == crc:
-            return False
-        if known.connection != connection.id:
+        if known.believed_crc is not None and not is_next and known.believed_crc != crc32c(records):
             raise KafkaError(
                 ErrorCode.UNKNOWN_PRODUCER_ID,
                 "the transaction may have got a delayed batch of an aborted one: abort it",
             )
-        known.believed_crc = crc
-        return True
+        return False
 
     def _find(self, producer: Hashable, now_us: int) -> _Producer:
         known = self._producers.get(producer)

@@ -68,7 +68,7 @@ class World:
         producer_id, epoch = self.producer.identity
         batch = build_batch(
             [Record(value=value) for value in values],
-            base_timestamp=self.cluster.reactor.wall_ms() // 3_600_000 * 3_600_000,
+            base_timestamp=self.cluster.reactor.wall_ms(),
             producer_id=producer_id,
             producer_epoch=epoch,
             base_sequence=sequence,
@@ -232,6 +232,15 @@ async def an_old_client_repeats_a_batch_that_was_believed(world):
     assert await world.committed() == [b"second"]
 
 
+async def an_old_client_goes_on_with_a_new_connection(world):
+    lost = await world.connect(world.leader(TOPIC))
+    await world.next(commits=False)
+    assert await world.write(lost, 1, b"1", version=KAFKAJS_PRODUCE) == OK
+    live = await world.connect(world.leader(TOPIC))
+    assert await world.write(live, 2, b"2", version=KAFKAJS_PRODUCE) == OK
+    assert await world.committed() == [b"1", b"2"]
+
+
 async def a_delayed_duplicate_costs_an_old_client_nothing(world):
     dead, live = [await world.connect(world.leader(TOPIC)) for _ in range(2)]
     await world.next(commits=False)
@@ -336,7 +345,7 @@ MUTANTS = [
     ),
     (
         ProducerConnections.believes,
-        "known.connection != connection.id",
+        "known.believed_crc != crc32c(records)",
         "False",
         an_old_client_must_abort_if_a_delayed_batch_was_believed,
     ),

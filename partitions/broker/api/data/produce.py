@@ -481,7 +481,7 @@ class _Produce(Gather[schema.ProduceResponse | None]):
             if not replica.knows_producer(header.producer_id):
                 self._check_unknown_producer(replica, header, after_refused)
         if header.transactional and self._context.api_version < ADDS_VERSION:
-            self._check_delayed(replica, header, after_refused)
+            self._check_delayed(replica, records, header, after_refused)
         answer.error_code = _OPEN_CODE
         answer.error_message = _OPEN_MESSAGE
         size = len(records)
@@ -498,7 +498,11 @@ class _Produce(Gather[schema.ProduceResponse | None]):
             self.fill(topic, answer, outcome, size)
 
     def _check_delayed(
-        self, replica: Replica, header: BatchHeader, after_refused: ErrorCode | None
+        self,
+        replica: Replica,
+        records: memoryview,
+        header: BatchHeader,
+        after_refused: ErrorCode | None,
     ) -> None:
         """Raise KafkaError if the batch of a producer without KIP-890 may belong to an earlier
         transaction, or may continue the sequence numbers of one."""
@@ -508,7 +512,7 @@ class _Produce(Gather[schema.ProduceResponse | None]):
             sequence = header.base_sequence
             is_admitted = admits_write(replica, context, producer_id, epoch, sequence, now_us)
         else:
-            is_admitted = admits_on_trust(replica, context, header, now_us)
+            is_admitted = admits_on_trust(replica, context, records, header, now_us)
         if not is_admitted:
             text = "this may be a delayed batch of an earlier transaction: send it again"
             raise KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, text)

@@ -6,7 +6,7 @@ from collections.abc import Hashable
 from partitions.broker.api.framework.context import RequestContext
 from partitions.broker.replicas.interface import Replica
 from partitions.broker.replicas.producer_connections import RequestConnection
-from partitions.protocol.records import BatchHeader
+from partitions.protocol.records import HEADER_BYTES, BatchHeader
 
 _SEQUENCES = 2**31
 
@@ -32,7 +32,7 @@ def admits_write(
 
 
 def admits_on_trust(
-    replica: Replica, context: RequestContext, header: BatchHeader, now_us: int
+    replica: Replica, context: RequestContext, batch: memoryview, header: BatchHeader, now_us: int
 ) -> bool:
     """Like `admits_write`, for the batch of a client that must not be refused while its connections
     work. Raises KafkaError if its transaction must abort."""
@@ -40,6 +40,7 @@ def admits_on_trust(
     if epoch == replica.epoch_of(producer_id):
         connection = RequestConnection(context.connection_id, context.connected_us)
         is_next = sequence == (replica.last_sequence_of(producer_id) + 1) % _SEQUENCES
-        if replica.connections.believes(producer_id, connection, header.crc, now_us, is_next):
+        records = batch[HEADER_BYTES:]  # KafkaJS gives a retry another timestamp.
+        if replica.connections.believes(producer_id, connection, records, now_us, is_next):
             return True
     return admits_write(replica, context, producer_id, epoch, sequence, now_us)
