@@ -15,11 +15,9 @@ For EndTxn, see `partitions.broker.coordinators.transactions.connections`.
 """
 
 from collections import OrderedDict
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from typing import Final, NamedTuple
-
-from crc32c import crc32c
 
 from partitions.protocol.errors import ErrorCode, KafkaError
 
@@ -47,8 +45,8 @@ class _Producer:
     seen_us: int
     refused: tuple[tuple[int, Hashable], ...] = ()
     """The writes whose repetition is awaited, each with its connection."""
-    believed_crc: int | None = None
-    """Of the last batch on `connection`, while that is only believed to be alive."""
+    believed: Hashable = None
+    """The fingerprint of the last batch on `connection`, while that is only believed to be alive."""
 
 
 class ProducerConnections:
@@ -95,7 +93,7 @@ class ProducerConnections:
         if not commits:
             self.distrust(producer, now_us)
         elif (known := self._producers.get(producer)) is not None:
-            known.believed_crc = None
+            known.believed = None
 
     def admits(
         self, producer: Hashable, connection: RequestConnection, write: Hashable, now_us: int
@@ -114,7 +112,7 @@ class ProducerConnections:
         self,
         producer: Hashable,
         connection: RequestConnection,
-        records: memoryview,
+        fingerprint: Callable[[], Hashable],
         now_us: int,
         is_next: bool,
     ) -> bool:
@@ -122,16 +120,16 @@ class ProducerConnections:
         while its connections work. Only a batch that `is_next` in sequence can be appended.
 
         The first connection that appends after an abort or a failover is believed. If it was a dead
-        one, the live client follows on another, with other `records` under the same sequence
+        one, the live client follows on another, with other records under the same sequence
         numbers: raise KafkaError then.
         """
         known = self._find(producer, now_us)
         is_first = known.connection == _NO_CONNECTION and not self.is_current(producer, connection)
-        if is_first or (known.believed_crc is not None and known.connection == connection.id):
+        if is_first or (known.believed is not None and known.connection == connection.id):
             if is_next:
-                known.connection, known.believed_crc = connection.id, crc32c(records)
+                known.connection, known.believed = connection.id, fingerprint()
             return True
-        if known.believed_crc is not None and not is_next and known.believed_crc != crc32c(records):
+        if known.believed is not None and not is_next and known.believed != fingerprint():
             raise KafkaError(
                 ErrorCode.UNKNOWN_PRODUCER_ID,
                 "the transaction may have got a delayed batch of an aborted one: abort it",

@@ -345,7 +345,7 @@ MUTANTS = [
     ),
     (
         ProducerConnections.believes,
-        "known.believed_crc != crc32c(records)",
+        "known.believed != fingerprint()",
         "False",
         an_old_client_must_abort_if_a_delayed_batch_was_believed,
     ),

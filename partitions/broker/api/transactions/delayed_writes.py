@@ -3,6 +3,8 @@ offsets of producers without KIP-890."""
 
 from collections.abc import Hashable
 
+from crc32c import crc32c
+
 from partitions.broker.api.framework.context import RequestContext
 from partitions.broker.replicas.interface import Replica
 from partitions.broker.replicas.producer_connections import RequestConnection
@@ -37,10 +39,14 @@ def admits_on_trust(
     """Like `admits_write`, for the batch of a client that must not be refused while its connections
     work. Raises KafkaError if its transaction must abort."""
     producer_id, epoch, sequence = header.producer_id, header.producer_epoch, header.base_sequence
+
+    def fingerprint() -> Hashable:
+        """Leave out the header, in which KafkaJS gives a retry another timestamp."""
+        return sequence, crc32c(batch[HEADER_BYTES:])
+
     if epoch == replica.epoch_of(producer_id):
         connection = RequestConnection(context.connection_id, context.connected_us)
         is_next = sequence == (replica.last_sequence_of(producer_id) + 1) % _SEQUENCES
-        records = batch[HEADER_BYTES:]  # KafkaJS gives a retry another timestamp.
-        if replica.connections.believes(producer_id, connection, records, now_us, is_next):
+        if replica.connections.believes(producer_id, connection, fingerprint, now_us, is_next):
             return True
     return admits_write(replica, context, producer_id, epoch, sequence, now_us)
