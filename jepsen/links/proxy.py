@@ -190,7 +190,8 @@ class _Connection:
         await onward.put(b"")  # the other side still has to receive the queued data
 
     async def _deliver(self, queue: DeliveryQueue, connection: trio.CancelScope) -> None:
-        with suppress(trio.BrokenResourceError):  # it was closed: `_read` notices, too
+        # The other side has closed it, which `_read` notices too, or a relay has dropped it.
+        with suppress(trio.BrokenResourceError, trio.ClosedResourceError):
             await queue.deliver()
             connection.cancel()
 

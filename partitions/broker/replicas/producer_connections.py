@@ -46,7 +46,7 @@ class _Producer:
     refused: tuple[tuple[int, Hashable], ...] = ()
     """The writes whose repetition is awaited, each with its connection."""
     believed: Hashable = None
-    """The fingerprint of the last batch on `connection`, while that is only believed to be alive."""
+    """The fingerprint of the last batch on `connection`, while that is only believed."""
 
 
 class ProducerConnections:

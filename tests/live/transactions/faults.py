@@ -79,12 +79,15 @@ class FaultState:
             self.is_holding = False
             await trio.to_thread.run_sync(self._fail_back)
             self.released.set()
-            with trio.move_on_after(2 * RESPONSE_S):
+            with trio.fail_after(2 * RESPONSE_S):
                 await self.delivered.wait()
 
+    async def answered(self) -> None:
+        self.delivered.set()
+
     async def linger(self) -> None:
-        """Keep the broker's side of the held connection open. The proxy cancels this when the
-        broker responds, or closes it."""
+        """Keep the broker's side of the held connection open. The proxy cancels this if the broker
+        closes it."""
         try:
             await trio.sleep(RESPONSE_S)
         finally:
@@ -127,7 +130,7 @@ class FaultRelay:
     def _hold(self, state, chunk, correlation_id):
         state.is_holding = True
         yield CLIENT_DROPPED._replace(until=state.strike)
-        self._instead[correlation_id] = CLOSED
+        self._instead[correlation_id] = CLOSED._replace(until=state.answered)
         yield chunk._replace(until=state.released.wait)
         yield CLOSED._replace(until=state.linger)
 

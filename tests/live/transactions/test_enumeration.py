@@ -53,6 +53,7 @@ ALL = [
     *[
         Scenario(Fault(request, effect, has_outage), action)
         for request, effect, (has_outage, action) in product(REQUESTS, EFFECTS, PLANS)
+        if (request, action) != ("end0", "restart")  # It sends no EndTxn.
     ],
     *[Scenario(Fault("init0", effect, False), "commit") for effect in EFFECTS],
 ]

@@ -169,8 +169,8 @@ async def reused_sequences(world):
     await world.move(TOPIC, world.follower(TOPIC))
     live = await world.connect(world.leader(TOPIC))
     assert await world.write(live, 1, b"c", b"d") == ABORT
-    assert await world.write(live, 1, b"c") == ABORT
     assert await world.write(live, 2, b"d", b"e") == ABORT
+    assert await world.write(live, 1, b"c") == ABORT
 
 
 async def the_batch_behind_one_with_reused_sequences(world):
@@ -358,8 +358,8 @@ MUTANTS = [
     (PartitionReplica._check_not_reused, "header.transactional", "False", reused_sequences),
     (
         PartitionReplica._answer_if_leading,
-        "if leads",
-        "if True",
+        "outcome.error is ErrorCode.NONE",
+        "False",
         reused_sequences_at_a_deposed_leader,
     ),
     (
