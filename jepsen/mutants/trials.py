@@ -57,6 +57,10 @@ SIMULATED: Final = (
     Trial("take-commits-of-zombies", "simulated", "groups", "zombie-commit", "offsets"),
     Trial("lose-a-marker", "simulated", "zombie-producer", "lost-write"),
     Trial("keep-the-epoch", "simulated", "zombie-producer", "unfenced-producer"),
+    Trial(
+        "trust-every-connection", "simulated", "quiet", f"G1a duplicate-copy {LOST}", "copy-once"
+    ),
+    Trial("take-reused-sequences-for-retries", "simulated", "quiet", "lost-write", "copy-once"),
     Trial("ignore-the-last-stable-offset", "simulated", "quiet", "lost-write G1a", "copy-once"),
     Trial(
         "serve-aborted-records", "simulated", "quiet", "unexpected duplicate-copy G1a", "copy-once"

@@ -22,9 +22,12 @@ BREAK_WITHIN_US: Final = 2_000
 """A drawn break comes up to this long after its request, so that some of the requests in flight
 have taken effect, and others have not."""
 STALLED: Final = (wire.ApiKey.PRODUCE, wire.ApiKey.TXN_OFFSET_COMMIT, wire.ApiKey.END_TXN)
-STALLS_US: Final = (1, 30_000, 100_000, 300_000, 3_000_000)
+STALLS_US: Final = (1, 100_000, 3_000_000, 3_000_000)
 """A stalled request arrives within one of these times after its client has lost the connection.
 With the first, only the response is lost."""
+OVERTAKES: Final = 0.3
+"""The chance that it arrives earlier, along with a later request of `STALLED` from its client. That
+is when it can do most harm."""
 LINGER_US: Final = 1_000_000
 """The broker's end of a stalled connection stays open this long after the last request."""
 _CLOSED: Final = "the connection was closed without a response"
@@ -51,6 +54,8 @@ class SimNetwork:
         self.stall_chance = 0.0
         """The chance that a request of `STALLED`, with those behind it, hangs in a proxy. That
         drops the client's connection, and delivers the requests later."""
+        self.stalled: list[Callable[[], None]] = []
+        """For each connection with stalled requests, the function that delivers them."""
         self.world = world
         self.address = address
         self.client_id = f"client{address}"
@@ -172,7 +177,10 @@ class SimConnection:
         chance = self._network.stall_chance
         if not chance or wire.peek_header(frame[4:])[0] not in STALLED:
             return False
-        return self._world.reactor.random.random() < chance
+        random = self._world.reactor.random
+        for deliver in [each for each in self._network.stalled if random.random() < OVERTAKES]:
+            deliver()
+        return random.random() < chance
 
     def _stall(self, stream: Stream[bytes], frame: bytes) -> None:
         reactor = self._world.reactor
@@ -181,10 +189,14 @@ class SimConnection:
             self._world.note(self._network.address, "stall", self._node)
             self._stream, stream.on_item = None, lambda data: None
             self._end()
+            self._network.stalled.append(deliver)
             delay_us = reactor.random.randrange(reactor.random.choice(STALLS_US))
             reactor.post_at(reactor.now_us() + delay_us, deliver)
 
         def deliver() -> None:
+            if deliver not in self._network.stalled:
+                return
+            self._network.stalled.remove(deliver)
             for each in self._stalled:
                 self._world.send(stream, each)
             reactor.post_at(reactor.now_us() + LINGER_US, stream.close)

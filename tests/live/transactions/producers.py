@@ -52,7 +52,14 @@ class Confluent:
         self._producer.commit_transaction(CALL_S)
 
     def abort(self):
-        self._producer.abort_transaction(CALL_S)
+        """It waits for the reports of unanswered batches, which only `poll` takes."""
+        for seconds_left in reversed(range(CALL_S)):
+            try:
+                return self._producer.abort_transaction(1)
+            except confluent.KafkaException as error:
+                if not (seconds_left and error.args[0].retriable()):
+                    raise
+            self._producer.poll(0)
 
     def close(self):
         for producer in self._producers:
