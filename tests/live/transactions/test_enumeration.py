@@ -27,10 +27,10 @@ from partitions.broker.coordinators.runtime.coordinators import partition_for
 from partitions.clients.kafka import TopicPartition, topics
 from partitions.protocol.internal_topics import CONSUMER_OFFSETS, TRANSACTION_STATE
 from partitions.testing.reading import visible
-from tests.live.raw import leaders
+from tests.kits.live.raw import leaders
+from tests.kits.live.waiting import wait_for
 from tests.live.transactions.faults import FAULTY, Fault, FaultRelay, FaultState
 from tests.live.transactions.producers import CALL_S, ERRORS, PRODUCERS
-from tests.live.waiting import wait_for
 
 pytestmark = pytest.mark.live
 

@@ -23,7 +23,7 @@ from partitions.testing.network import address_of
 from partitions.testing.reading import visible
 from partitions.testing.transactions import SimCommitter
 from raftlog.engine.transfer_backoff import TransferBackoff
-from tests.mutants import caught
+from tests.kits.mutants import caught
 
 TOPIC, GROUP = "words", "readers"
 SETTINGS = {"transaction.state.log.num.partitions": "1", "offsets.topic.num.partitions": "1"}

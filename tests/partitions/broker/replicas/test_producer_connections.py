@@ -9,7 +9,7 @@ from partitions.broker.replicas.producer_connections import (
     ProducerConnections,
     RequestConnection,
 )
-from tests.mutants import caught
+from tests.kits.mutants import caught
 
 OLD = RequestConnection(1, opened_us=5)
 
