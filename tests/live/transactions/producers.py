@@ -55,7 +55,8 @@ class Confluent:
         """It waits for the reports of unanswered batches, which only `poll` takes."""
         for seconds_left in reversed(range(CALL_S)):
             try:
-                return self._producer.abort_transaction(1)
+                self._producer.abort_transaction(1)
+                return
             except confluent.KafkaException as error:
                 if not (seconds_left and error.args[0].retriable()):
                     raise
@@ -101,7 +102,10 @@ class Aiokafka:
         self._run(self._producer.commit_transaction())
 
     def abort(self):
-        self._run(self._producer.abort_transaction())
+        try:
+            self._run(self._producer.abort_transaction())
+        except AssertionError as error:  # That is how it refuses after a fatal error.
+            raise aiokafka.errors.KafkaError(error) from error
 
     def close(self):
         for producer in self._producers:
