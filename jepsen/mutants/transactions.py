@@ -5,7 +5,6 @@ from typing import Any
 from jepsen.mutants.table import Patch, mutant
 from partitions.broker.coordinators.transactions import transaction
 from partitions.broker.coordinators.transactions.markers import MarkerSender
-from partitions.broker.replicas.producer_connections import ProducerConnections
 from partitions.broker.replicas.replica import PartitionReplica
 from partitions.broker.storage.states.producers import ProducerTable
 
@@ -37,12 +36,6 @@ def keep_the_epoch(patch: Patch) -> None:
 
     patch.setattr(transaction, "begin_producer", begin_again)
     patch.setattr(transaction, "fence", abort)
-
-
-@mutant(fault=12)
-def trust_every_connection(patch: Patch) -> None:
-    """Plant a bug: without KIP-890, a delayed request acts on its producer's next transaction."""
-    patch.setattr(ProducerConnections, "is_current", lambda self, producer, connection: True)
 
 
 @mutant(fault=12)

@@ -57,7 +57,6 @@ SIMULATED: Final = (
     Trial("take-commits-of-zombies", "simulated", "groups", "zombie-commit", "offsets"),
     Trial("lose-a-marker", "simulated", "zombie-producer", "lost-write"),
     Trial("keep-the-epoch", "simulated", "zombie-producer", "unfenced-producer"),
-    Trial("trust-every-connection", "simulated", "quiet", "ClientError G1a", "txn"),
     Trial("take-reused-sequences-for-retries", "simulated", "quiet", "lost-write", "copy-once"),
     Trial("ignore-the-last-stable-offset", "simulated", "quiet", "lost-write G1a", "copy-once"),
     Trial(

@@ -286,7 +286,8 @@ def test_a_rewound_coordinator_gives_no_epoch_out_twice(is_open):
     scene.send(producer, b"old", 0)
     scene.run(producer.end(commits=True))
     scene.rewind(TRANSACTION_STATE)
-    producer = scene.producer()
+    used, producer = producer.identity, scene.producer()
+    assert producer.identity != used, "reused"
     scene.send(producer, b"new", 0)
     scene.run(producer.end(commits=True))
     wait(scene.cluster, 1)
@@ -346,7 +347,7 @@ MUTANTS = [
         TransactionCoordinator,
         "_past_lost_epochs",
         lambda self, name, known: known,
-        "lost",
+        "reused",
         partial(test_a_rewound_coordinator_gives_no_epoch_out_twice, is_open=False),
     ),
 ]
