@@ -66,7 +66,7 @@ WRONG_IN_0_13 = [
         Scenario(Fault("offsets0", effect, has_outage), action)
         for effect in ("offsets0", "end0")
         for has_outage, action in PLANS
-        if action != "restart"
+        if action != "restart" and (effect, action) != ("offsets0", "commit")
     ],
 ]
 
@@ -179,8 +179,10 @@ class Run:
                     return
                 if monotonic() > deadline:
                     raise TimeoutError
-        # All transactions have an offset in partition 0, and each has another in one of its own.
-        self._producer.send_offsets(INPUT, {0: 10 + number, 1 + number: 1})
+        # Each transaction has a partition of its own. Those that a delayed offset can reach also
+        # share partition 0, where the last must win.
+        shared = {0: 10 + number} if number <= FAULTY + 1 else {}
+        self._producer.send_offsets(INPUT, shared | {1 + number: 1})
 
     def _value(self, number):
         return f"{self._name}/{number}".encode()
@@ -195,7 +197,7 @@ class Run:
             allowed = {"committed": [1], "aborted": [0], "unknown": [0, 1]}[outcome]
             if parts not in [[each] * 3 for each in allowed]:
                 found.append(f"{outcome} transaction {number} has these records, offsets: {parts}")
-            last = number if parts[0] else last
+            last = number if parts[0] and number <= FAULTY + 1 else last
         if last is not None and offsets.get(0) != 10 + last:
             found.append(f"the offset is {offsets.get(0)} after transaction {last}")
         if self.outcomes[-1] != "committed":
