@@ -11,6 +11,8 @@ from jepsen.checkers.coverage import TIERING, doubt_tiering
 from jepsen.checkers.verdict import Verdict, merged
 from jepsen.faults import evidence
 from jepsen.histories.operation import INVOKE, NEMESIS, Op, named
+from jepsen.simulated.life import schedule as life
+from jepsen.simulated.life.run import LifeRun
 from jepsen.simulated.plan import SimulationPlan
 from jepsen.simulated.run import SimulatedRun
 from jepsen.simulated.swarm.run import SwarmRun
@@ -48,7 +50,7 @@ def run_seed(workload: str, faults: str | Sequence[str], seed: int) -> RunOutcom
 def simulate(plan: SimulationPlan) -> RunOutcome:
     """Run the simulated test that `plan` describes, and return its outcome. An exception ends it
     early, and is reported as an anomaly."""
-    run = SimulatedRun(plan) if (draw := plan.draw) is None else SwarmRun(plan, draw)
+    run = _run_of(plan)
     inside, found = Verdict(valid=True), ""
     with quiet_logs(), watching():  # also an exception that could be contained ends the run
         try:
@@ -74,6 +76,12 @@ def simulate(plan: SimulationPlan) -> RunOutcome:
         cluster.reactor.now_us(),
         trace + found,
     )
+
+
+def _run_of(plan: SimulationPlan) -> SimulatedRun:
+    if (draw := plan.draw) is not None:
+        return SwarmRun(plan, draw)
+    return LifeRun(plan) if plan.faults == life.NAME else SimulatedRun(plan)
 
 
 def _when(error: Exception, history: Sequence[Op]) -> str:

@@ -19,6 +19,8 @@ from jepsen.simulated import (
 )
 from jepsen.simulated.background_tasks import BackgroundTask
 from jepsen.simulated.context import SimulatedContext
+from jepsen.simulated.life import brokers as life_brokers
+from jepsen.simulated.life import schedule as life
 from jepsen.simulated.schedule import CALM_S, ScheduledFault, in_turn, overlapping
 
 NODES: Final = ("1", "2", "3")
@@ -271,6 +273,7 @@ SCENARIOS: Final[dict[str, Scenario]] = {
     ),
     **SCRIPTED,
     "tiered": Scenario(_tiered, workloads=["queue", "txn"]),
+    life.NAME: Scenario(life.draw, settings=life_brokers.SETTINGS, brokers=life_brokers.MACHINES),
     draw.NAME: Scenario(lambda _: (), calm_s=0.5, light=True),  # See `SimulationPlan.draw`.
     "storm": Scenario(
         lambda random: overlapping([_to_each(STORM, random)[0] for _ in range(8)], random)

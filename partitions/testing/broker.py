@@ -145,6 +145,7 @@ class SimBroker:
         startup, by reading an evicted page or deleting committed batches. `check_loops` requires
         that there are none."""
         self._slows_loop = self.is_copy = False
+        self._clock_error_ms = 0
         self.loop_hang_us = 0
         """The next sync that runs on the event loop blocks it for this long."""
         self._truncated: set[str] = set()
@@ -259,11 +260,12 @@ class SimBroker:
             f"broker{self.node}",
             incarnation=self.starts,
             clock_offset_us=offset,
+            wall_skew_ms=self._clock_error_ms,
             latency=self.latency,
             kind=self.process_kind,
         )
         world.note(self.node, "start", self.starts)
-        self.disk.wall_ms = world.reactor.wall_ms
+        self.disk.wall_ms = lambda: world.reactor.wall_ms() + self._clock_error_ms
         process.read_latency = self._read_latency
         properties = read_properties(self.disk)
         mesh = self.mesh = SimMesh(
@@ -421,6 +423,13 @@ class SimBroker:
         self.latency, self._slows_loop = latency, on_loop
         if self.process is not None:
             self.process.latency = latency
+
+    def set_clock(self, error_ms: int) -> None:
+        """Put the machine's wall clock this far ahead, also for the times of files and after
+        restarts."""
+        self._clock_error_ms = error_ms
+        if self.process is not None:
+            self.process.wall_skew_ms = error_ms
 
     def hang_disk(self) -> None:
         """Make all syncs hang until `process.release_disk` is called.

@@ -12,7 +12,9 @@ CHECKED: Final = "checks of the swarm"
 class Findings:
     """The anomalies that a simulated test finds outside its history, and what it has checked."""
 
-    def __init__(self) -> None:
+    def __init__(self, title: str = CHECKED) -> None:
+        """The verdict has the counts of checks under `title`."""
+        self._title = title
         self.checked = Counter[str]()
         """How many cases each check has examined, which shows whether it has tested anything."""
         self._found: dict[str, list[str]] = {}
@@ -24,4 +26,4 @@ class Findings:
     def verdict(self) -> Verdict:
         """Return a verdict with the findings and the counts of checks. It is invalid if there is
         any finding."""
-        return Verdict(not self._found, dict(self._found), {CHECKED: dict(self.checked)})
+        return Verdict(not self._found, dict(self._found), {self._title: dict(self.checked)})

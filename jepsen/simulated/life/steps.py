@@ -1,0 +1,62 @@
+"""Lists the steps of a cluster's life."""
+
+from collections.abc import Awaitable, Callable, Collection
+from random import Random
+from typing import Final, NamedTuple
+
+from jepsen.simulated.life import brokers, queues, topics
+from jepsen.simulated.life.model import GRACE_MS
+from jepsen.simulated.life.state import Life, Trouble
+
+FULL, STOPPED, CLOCKS = Trouble.FULL_DISKS, Trouble.STOPPED_BROKER, Trouble.WRONG_CLOCKS
+ANY: Final = tuple(Trouble)
+
+
+class Step(NamedTuple):
+    """Something that an operator or a client does."""
+
+    take: Callable[[Life, Random], Awaitable[str]]
+    """Returns what it has done, for the trace."""
+    weight: float
+    """How often it is drawn, compared with the others."""
+    tolerates: Collection[Trouble] = ()
+    """Any other trouble is ended before this step."""
+    begins: Trouble | None = None
+
+
+async def wait(life: Life, random: Random) -> str:
+    """Leave the brokers alone until what is due now must be gone, or also what is due soon."""
+    pause_ms = GRACE_MS + random.choice((100, 100, 2500))
+    for _ in range(0, pause_ms, 100):
+        await life.cluster.sleep(100_000)
+        life.model.apply_rules()
+    return f"{pause_ms} ms"
+
+
+STEPS: Final = {
+    "wait": Step(wait, 2, ANY),
+    "skip-days": Step(brokers.skip_days, 3, ANY),
+    "create-topic": Step(topics.create, 2, [CLOCKS]),
+    "delete-topic": Step(topics.delete, 0.5, ANY),
+    "write": Step(topics.write, 5, [STOPPED, CLOCKS]),
+    "write-busy-key": Step(topics.write_busy_key, 0.7),
+    "add-partition": Step(topics.add_partition, 1, [CLOCKS]),
+    "alter-topic": Step(topics.alter, 2, ANY),
+    "tier": Step(topics.tier, 1, [CLOCKS]),
+    "trim": Step(topics.trim, 0.5, ANY),
+    "compact": Step(topics.compact, 1.5, [CLOCKS]),
+    "create-queue": Step(queues.create, 2),
+    "replace-queue-by-topic": Step(queues.replace_by_topic, 1),
+    "work": Step(queues.work, 4, [FULL, CLOCKS]),
+    "switch-dead-letters": Step(queues.switch_dead_letters, 1.5),
+    "delete-group": Step(queues.delete_group, 1, [FULL, CLOCKS]),
+    "delete-offsets": Step(queues.delete_offsets, 1, [FULL, CLOCKS]),
+    "configure-cluster": Step(brokers.configure_cluster, 1.5, ANY),
+    "edit-files": Step(brokers.edit_files, 1.5),
+    "restart-brokers": Step(brokers.restart, 1, [FULL, CLOCKS]),
+    "add-broker": Step(brokers.add_broker, 1),
+    "remove-broker": Step(brokers.remove_broker, 0.5),
+    "stop-broker": Step(brokers.stop_broker, 1, begins=STOPPED),
+    "fill-disks": Step(brokers.fill_disks, 1, begins=FULL),
+    "set-clocks-wrong": Step(brokers.set_clocks_wrong, 1.2, begins=CLOCKS),
+}
