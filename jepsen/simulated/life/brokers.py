@@ -56,8 +56,8 @@ YEAR_MS: Final = 365 * DAY_MS
 
 def first_file(random: Random) -> Settings:
     """Draw the file with which all brokers of a new cluster start."""
-    file = {**random.choice(LINES[:4])}
-    if random.random() < 0.5:
+    file = {**random.choice(({}, *LINES[:4]))}
+    if random.random() < 0.6:
         file |= LONE_COORDINATORS
     if random.random() < 0.05:
         file["group.share.keep.unfinished.records"] = "false"

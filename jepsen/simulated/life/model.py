@@ -18,6 +18,8 @@ CURRENT_MS: Final = 1000
 """A younger timestamp counts as the record's arrival."""
 BACKFILL_MS: Final = 60_000
 """A record with an older timestamp may stay this much longer."""
+MERGED_SHARE: Final = 1 / 16
+"""With `compact,delete`, a compaction delays a record's expiry by this share of the retention."""
 
 
 class Fate(Enum):
@@ -44,7 +46,7 @@ class Record:
     timestamp_ms: int
     sent_ms: int
     acknowledged_ms: int
-    merged_until_ms: int = 0
+    merged_until_ms: float = 0
     """A compaction may have put it into one file with the records that were sent until then."""
     may_have_expired: bool = False
     may_be_compacted: bool = False
@@ -195,10 +197,11 @@ class Model:
 
     def _permit_compaction(self, topic: Topic, records: list[Record], limits: Limits) -> None:
         topic.may_be_compacted = True
+        merged_ms = limits.age_ms * MERGED_SHARE if "delete" in limits.policy else inf
         for position, record in enumerate(records):
             record.may_be_compacted |= _is_superseded(records, position)
-            if "delete" not in limits.policy:
-                record.merged_until_ms = self._now().wall_ms
+            until_ms = record.latest_start_ms + int(topic.settings["segment.ms"]) + merged_ms
+            record.merged_until_ms = max(record.merged_until_ms, min(until_ms, self._now().wall_ms))
 
     def _permit_deletion(self, topic: Topic, records: list[Record], limits: Limits) -> None:
         fastest_ms = self._now().wall_ms + max(0, self.clock_error_ms)
@@ -239,8 +242,7 @@ class Model:
             ),
             inf,
         )
-        # A compaction may join two segments.
-        span_ms = int(topic.settings["segment.ms"]) * (2 if topic.may_be_compacted else 1)
+        span_ms = int(topic.settings["segment.ms"])
         return sum(
             max(record.acknowledged_ms + span_ms, record.merged_until_ms) < first_kept_ms
             for record in records

@@ -8,15 +8,19 @@ from jepsen.simulated.life.steps import STEPS
 from jepsen.simulated.schedule import ScheduledFault
 
 NAME: Final = "life"
-DRAWS: Final = 20
+DRAWS: Final = 24
 FIRST: Final = ("create-queue", "create-topic")
 LAST: Final = ("write", "skip-days", "wait")
 SEQUELS: Final = {
     "skip-days": ("wait",),
-    "add-broker": ("remove-broker",),
+    "replace-queue-by-topic": ("skip-days", "wait"),
+    "delete-group": ("skip-days", "wait"),
+    "delete-offsets": ("skip-days", "wait"),
+    "switch-dead-letters": ("skip-days", "wait"),
+    "add-broker": ("remove-broker", "write", "skip-days", "wait"),
     "fill-disks": ("work", "skip-days", "wait"),
     "stop-broker": ("write", "skip-days", "wait"),
-    "set-clocks-wrong": ("write",),
+    "set-clocks-wrong": ("write", "repair", "wait", "wait"),
 }
 """Most often, a step is followed by these, which show its effect."""
 PAUSES_S: Final = (0, 0, 0.3, 1)

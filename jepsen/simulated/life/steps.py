@@ -33,12 +33,18 @@ async def wait(life: Life, random: Random) -> str:
     return f"{pause_ms} ms"
 
 
+async def repair(life: Life, random: Random) -> str:
+    """Do nothing but tolerate no trouble, which ends it."""
+    return "there is no trouble now"
+
+
 STEPS: Final = {
-    "wait": Step(wait, 2, ANY),
-    "skip-days": Step(brokers.skip_days, 3, ANY),
+    "repair": Step(repair, 0),
+    "wait": Step(wait, 1, ANY),
+    "skip-days": Step(brokers.skip_days, 1.5, ANY),
     "create-topic": Step(topics.create, 2, [CLOCKS]),
     "delete-topic": Step(topics.delete, 0.5, ANY),
-    "write": Step(topics.write, 5, [STOPPED, CLOCKS]),
+    "write": Step(topics.write, 4, [STOPPED, CLOCKS]),
     "write-busy-key": Step(topics.write_busy_key, 0.7),
     "add-partition": Step(topics.add_partition, 1, [CLOCKS]),
     "alter-topic": Step(topics.alter, 2, ANY),
@@ -46,7 +52,7 @@ STEPS: Final = {
     "trim": Step(topics.trim, 0.5, ANY),
     "compact": Step(topics.compact, 1.5, [CLOCKS]),
     "create-queue": Step(queues.create, 2),
-    "replace-queue-by-topic": Step(queues.replace_by_topic, 1),
+    "replace-queue-by-topic": Step(queues.replace_by_topic, 1.5),
     "work": Step(queues.work, 4, [FULL, CLOCKS]),
     "switch-dead-letters": Step(queues.switch_dead_letters, 1.5),
     "delete-group": Step(queues.delete_group, 1, [FULL, CLOCKS]),
@@ -56,7 +62,7 @@ STEPS: Final = {
     "restart-brokers": Step(brokers.restart, 1, [FULL, CLOCKS]),
     "add-broker": Step(brokers.add_broker, 1),
     "remove-broker": Step(brokers.remove_broker, 0.5),
-    "stop-broker": Step(brokers.stop_broker, 1, begins=STOPPED),
+    "stop-broker": Step(brokers.stop_broker, 1.5, begins=STOPPED),
     "fill-disks": Step(brokers.fill_disks, 1, begins=FULL),
-    "set-clocks-wrong": Step(brokers.set_clocks_wrong, 1.2, begins=CLOCKS),
+    "set-clocks-wrong": Step(brokers.set_clocks_wrong, 1.5, begins=CLOCKS),
 }

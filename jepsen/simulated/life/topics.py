@@ -196,7 +196,8 @@ async def tier(life: Life, random: Random) -> str:
 
 async def trim(life: Life, random: Random) -> str:
     """Delete a partition's first records."""
-    if (topic := any_of(life.model.topics.values(), random)) is None:
+    fitting = [x for x in life.model.topics.values() if "delete" in life.model.limits(x).policy]
+    if (topic := any_of(fitting, random)) is None:
         return NO_TOPIC
     partition = random.randrange(len(topic.partitions))
     if not (records := topic.partitions[partition]):
