@@ -15,7 +15,7 @@ from partitions.testing.network import US
 from partitions.testing.reading import bounds, visible
 from raftlog.testing.disk import VirtualDisk
 
-ERASURE_MS: Final = 5000
+ERASURE_MS: Final = 120_000
 _VALUE: Final = re.compile(rb"<value \d+>")
 
 
@@ -96,19 +96,19 @@ async def dead_letter(life: Life, topic: str, value: bytes, *, is_required: bool
         await life.cluster.sleep(US // 4)
 
 
-def erasure(life: Life) -> None:
-    """Report the values of deleted topics and of requested compactions that a write-ahead log still
-    has, although the time for that is over."""
-    due = {
-        value.rstrip(b".")
-        for value, erased_ms in life.erased.items()
-        if life.now().uptime_ms - erased_ms > ERASURE_MS and value not in life.dead_letters
-    }
-    life.findings.checked["erased values"] += len(due)
+async def erasure(life: Life) -> None:
+    """Wait until no write-ahead log has the values of deleted topics and of requested compactions,
+    and report those that stay longer than the manual says."""
+    erased = {value.rstrip(b".") for value in life.erased - life.dead_letters}
+    life.findings.checked["erased values"] += len(erased)
+    due_ms = life.now().uptime_ms + ERASURE_MS
     for broker in life.cluster.running():
-        if left := sorted(due.intersection(_values_in(broker.disk, "wal"))):
-            detail = f"the write-ahead log of broker {broker.node} has {b', '.join(left).decode()}"
-            life.findings.add("unerased-value", detail)
+        while left := sorted(erased.intersection(_values_in(broker.disk, "wal"))):
+            if life.now().uptime_ms > due_ms:
+                detail = f"the write-ahead log of broker {broker.node} has {left[0].decode()}"
+                life.findings.add("unerased-value", detail)
+                break
+            await life.cluster.sleep(5 * US)
 
 
 def _values_in(disk: VirtualDisk, folder: str) -> Iterator[bytes]:

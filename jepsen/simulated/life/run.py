@@ -29,7 +29,7 @@ class LifeRun(SimulatedRun):
         self.context.begin()
         for number, step in self._plan.steps():
             await self._take(number, step)
-        checks.erasure(self.life)
+        await checks.erasure(self.life)
 
     async def _take(self, number: int, drawn: ScheduledFault) -> None:
         life, step, note = self.life, STEPS[drawn.fault], self.cluster.world.note

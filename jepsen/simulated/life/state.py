@@ -40,8 +40,8 @@ class Life:
         """The machines that have never run a broker."""
         self.trouble: Trouble | None = None
         self.serials = count()
-        self.erased: dict[bytes, int] = {}
-        """The values that no write-ahead log may keep, with the uptime of their removal."""
+        self.erased: set[bytes] = set()
+        """The values that no write-ahead log may keep."""
         self.dead_letters: set[bytes] = set()
         """The values that may have been copied to a dead-letter topic."""
         self._client: SimClient | None = None

@@ -12,7 +12,6 @@ from jepsen.simulated.life.state import Life
 from partitions.clients.kafka import configs, topics
 from partitions.clients.tools.admin import compaction
 from partitions.protocol.records import Record, build_batch
-from partitions.testing.copies import Violation
 from partitions.testing.network import US
 
 NAMES: Final = ("clicks", "jobs", "orders")
@@ -84,7 +83,7 @@ async def remove(life: Life, topic: Topic) -> None:
 def forget(life: Life, topic: Topic) -> None:
     """Tell the model that a topic was deleted."""
     del life.model.topics[topic.name]
-    life.erased |= {record.value: life.now().uptime_ms for record in topic.records()}
+    life.erased |= {record.value for record in topic.records()}
 
 
 async def configure(life: Life, topic: Topic, changes: dict[str, str | None]) -> None:
@@ -219,7 +218,9 @@ async def compact(life: Life, random: Random) -> str:
     replicas = [(x.partition_index, node) for x in described.partitions for node in x.replica_nodes]
     watch = compaction.CompactionWatch(life.client, topic.name, replicas)
     requested_ms = await compaction.request(life.client, topic.name, await watch.look())
-    if left := [x for x in await watch.wait(requested_ms, 20) if x.requested_ms < requested_ms]:
-        raise Violation("refused-command", f"the compaction does not end: {left}")
-    life.erased |= {record.value: life.now().uptime_ms for record in life.model.compact(topic)}
+    states = await watch.wait(requested_ms, 3)
+    if all(each.requested_ms >= requested_ms for each in states):
+        life.erased |= {record.value for record in life.model.compact(topic)}
+    elif not life.model.clock_error_ms:  # A replica waits until its clock shows the request's time.
+        life.findings.add("refused-command", f"the requested compaction does not end: {states}")
     return topic.name
