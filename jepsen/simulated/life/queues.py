@@ -6,7 +6,7 @@ from typing import Final
 from jepsen.simulated.life import checks, topics
 from jepsen.simulated.life.model import Fate, Topic
 from jepsen.simulated.life.state import Life, Trouble
-from partitions.clients.kafka import configs
+from partitions.clients.kafka import configs, queues
 from partitions.clients.kafka.groups import descriptions, resets
 from partitions.clients.kafka.groups.share_consumer import ACCEPT, REJECT, ShareConsumer
 from partitions.clients.tools.admin.queues import settings
@@ -100,6 +100,8 @@ async def create(life: Life, random: Random) -> str:
     async with life.changing():
         await _give_dead_letters(life, name)
     topic = await topics.add(life, name, settings.OF_MESSAGES, random)
+    async with life.changing():
+        await queues.record(life.client, name, [name])
     life.model.create_queue(name)
     said = f"{name} with {topic.settings}"
     if random.random() < 0.5:
@@ -111,8 +113,8 @@ async def create(life: Life, random: Random) -> str:
 
 async def work(life: Life, random: Random) -> str:
     """Run a worker, usually of a queue. Any other creates its group if need be."""
-    if (queues := _queues(life)) and (life.trouble or random.random() < 0.6):
-        return await _work(life, *random.choice(queues), random)
+    if _queues(life) and (life.trouble or random.random() < 0.6):
+        return await _work(life, *random.choice(_queues(life)), random)
     topic = topics.any_of(life.model.topics.values(), random)
     if topic is None or life.trouble:
         return topics.NO_TOPIC
