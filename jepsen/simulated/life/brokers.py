@@ -86,7 +86,7 @@ async def _start(life: Life, broker: SimBroker, lines: Settings) -> None:
     async with life.changing():
         _start_with(life, broker, lines)
     life.model.defaults.agree(list(life.files.values()))
-    life.model.disturb()
+    life.model.start_broker()
 
 
 async def _stop(life: Life, broker: SimBroker, random: Random) -> None:
@@ -98,20 +98,24 @@ async def _stop(life: Life, broker: SimBroker, random: Random) -> None:
 
 
 async def restart(life: Life, random: Random) -> str:
-    """Restart a broker, or cut the power of all."""
-    running = life.cluster.running()
-    if random.random() < 0.3:
-        async with life.changing():
-            for broker in running:
-                broker.crash()
-            for broker in running:
-                broker.start()
-        life.model.disturb()
-        return "all brokers"
-    broker = random.choice(running)
+    """Restart a broker."""
+    broker = random.choice(life.cluster.running())
     await _stop(life, broker, random)
     await _start(life, broker, life.files[broker.node])
     return f"broker {broker.node}"
+
+
+async def cut_power(life: Life, random: Random) -> str:
+    """Crash all brokers at once, and start them again."""
+    running = life.cluster.running()
+    async with life.changing():
+        for broker in running:
+            broker.crash()
+        for broker in running:
+            broker.start()
+    life.model.remembers_fast_clock = False
+    life.model.start_broker()
+    return "all brokers"
 
 
 async def edit_files(life: Life, random: Random) -> str:
@@ -201,11 +205,19 @@ async def fill_disks(life: Life, random: Random) -> str:
     return f"{free_bytes // MIB} MiB are left on the brokers {[each.node for each in chosen]}"
 
 
-async def set_clocks_wrong(life: Life, random: Random) -> str:
-    """Set the clock of one broker, or of all, ahead or back. The clients' clocks stay right."""
+async def set_clocks_ahead(life: Life, random: Random) -> str:
+    """Set the clock of one broker ahead, or of all. The clients' clocks stay right."""
+    return _set_clocks(life, random.choice((YEAR_MS, YEAR_MS, HOUR_MS // 2)), random)
+
+
+async def set_clocks_back(life: Life, random: Random) -> str:
+    """Set the clock of one broker back, or of all."""
+    return _set_clocks(life, -random.choice((YEAR_MS, HOUR_MS // 2, HOUR_MS // 2)), random)
+
+
+def _set_clocks(life: Life, error_ms: int, random: Random) -> str:
     running = life.cluster.running()
     chosen = running if random.random() < 0.7 else [random.choice(running)]
-    error_ms = random.choice((YEAR_MS, YEAR_MS, HOUR_MS // 2, -HOUR_MS // 2, -YEAR_MS))
     for broker in chosen:
         broker.set_clock(error_ms)
     life.trouble = Trouble.WRONG_CLOCKS
@@ -228,5 +240,6 @@ async def end_trouble(life: Life) -> None:
             lambda: not any(each.broker.manager.disk_nearly_full for each in members),
         )
     life.trouble = None
-    life.model.clock_error_ms, life.model.may_lack_coordinator = 0, False
+    life.model.clock_error_ms = life.model.unnoticed_lag_ms = 0
+    life.model.may_lack_coordinator = False
     life.model.disturb()

@@ -46,6 +46,8 @@ class Record:
     timestamp_ms: int
     sent_ms: int
     acknowledged_ms: int
+    unnoticed_lag_ms: int = 0
+    """The brokers' clocks were this far behind when it arrived, and they could not tell."""
     merged_until_ms: float = 0
     """A compaction may have put it into one file with the records that were sent until then."""
     may_have_expired: bool = False
@@ -54,6 +56,11 @@ class Record:
     """Whether a trim or a requested compaction has removed it."""
     due_since_ms: float = inf
     """The uptime since which retention has had to delete it."""
+
+    @property
+    def earliest_start_ms(self) -> int:
+        """The earliest time from which its age may count."""
+        return max(self.timestamp_ms, self.sent_ms - self.unnoticed_lag_ms)
 
     @property
     def latest_start_ms(self) -> int:
@@ -102,6 +109,10 @@ class Model:
         """The groups whose settings name a dead-letter topic. Settings outlive their group."""
         self.clock_error_ms = 0
         """Some or all brokers' clocks are this far ahead."""
+        self.unnoticed_lag_ms = 0
+        """A broker has started with a clock that is this far behind, so it knows no better one."""
+        self.remembers_fast_clock = False
+        """Whether a broker may still run whose clock was ahead. It goes by that time for a day."""
         self.may_lack_coordinator = False
         self._keeps_jobs = first_file.get("group.share.keep.unfinished.records") != "false"
         self._now = now
@@ -152,8 +163,13 @@ class Model:
             record.is_removed = True
         return removed
 
+    def start_broker(self) -> None:
+        """Note that a broker has started."""
+        self.unnoticed_lag_ms = max(0, -self.clock_error_ms)
+        self.disturb()
+
     def disturb(self) -> None:
-        """Note that brokers have started or leaders have moved, so that their work begins anew."""
+        """Note that leaders may have moved, so that their work begins anew."""
         self._calm_since_ms = self._now().uptime_ms
 
     def _readers(self, group: str) -> list[Reader]:
@@ -185,8 +201,9 @@ class Model:
 
     def apply_rules(self) -> None:
         """Apply the present rules at the present time. Call it before and after they change."""
+        self.remembers_fast_clock |= self.clock_error_ms > 0
         for topic in self.topics.values():
-            topic.has_met_fast_clock |= self.clock_error_ms > 0
+            topic.has_met_fast_clock |= self.remembers_fast_clock
             for records in topic.partitions:
                 for limits in self.defaults.for_topic(topic.settings):
                     if "compact" in limits.policy:
@@ -211,7 +228,7 @@ class Model:
             later_bytes -= record.size_bytes
             if not (record.is_removed or record.may_have_expired or record.may_be_compacted):
                 is_held |= any(record.value not in each.perhaps_finished for each in queues)
-            is_old = fastest_ms - record.sent_ms >= limits.age_ms
+            is_old = fastest_ms - record.earliest_start_ms >= limits.age_ms
             if (is_old and not is_held) or later_bytes >= limits.size_bytes:
                 record.may_have_expired = True
 

@@ -9,7 +9,7 @@ from jepsen.simulated.life.state import Life, Trouble
 from partitions.clients.kafka import configs, queues
 from partitions.clients.kafka.groups import descriptions, resets
 from partitions.clients.kafka.groups.share_consumer import ACCEPT, REJECT, ShareConsumer
-from partitions.clients.tools.admin.queues import settings
+from partitions.clients.tools.admin.queues import deletion, settings
 from partitions.clients.tools.admin.queues.lookup import DEAD_LETTER_SETTING, PREFIX
 from partitions.testing.copies import Violation
 
@@ -111,6 +111,28 @@ async def create(life: Life, random: Random) -> str:
     return said
 
 
+async def delete(life: Life, random: Random) -> str:
+    """Run `quorate queue delete`. Nothing may go but what its plan names."""
+    if not _queues(life):
+        return NO_GROUP
+    topic, group = random.choice(_queues(life))
+    planned = await deletion.plan(life.client, f"{topic.name}:{group}", ())
+    parts = [part for part in planned.parts if not part.kept_because]
+    for part in parts:
+        async with life.changing():
+            await deletion.delete(life.client, planned.queue, part)
+        match part.kind:
+            case deletion.PartKind.TOPIC if part.name == topic.name:
+                topics.forget(life, topic)
+            case deletion.PartKind.OFFSETS:
+                del topic.readers[group]
+            case deletion.PartKind.GROUP:
+                life.model.delete_group(group)
+            case deletion.PartKind.SETTINGS:
+                life.model.unset_dead_letters(group)
+    return ", ".join(f"{part.kind} {part.name}" for part in parts)
+
+
 async def work(life: Life, random: Random) -> str:
     """Run a worker, usually of a queue. Any other creates its group if need be."""
     if _queues(life) and (life.trouble or random.random() < 0.6):
@@ -135,10 +157,10 @@ async def switch_dead_letters(life: Life, random: Random) -> str:
 
 
 async def delete_group(life: Life, random: Random) -> str:
-    """Delete a share group, and leave its settings."""
-    if not life.model.share_groups:
+    """Delete a share group, and leave its settings. That also ends a queue without workers."""
+    if not (groups := {*life.model.share_groups, *[group for _, group in _queues(life)]}):
         return NO_GROUP
-    group = random.choice(sorted(life.model.share_groups))
+    group = random.choice(sorted(groups))
     await _delete_group(life, group)
     return group
 
@@ -149,7 +171,7 @@ async def delete_offsets(life: Life, random: Random) -> str:
         (topic, group)
         for topic in life.model.topics.values()
         for group, reader in topic.readers.items()
-        if reader.has_joined
+        if reader.has_joined or reader.is_queue
     ]
     if not pairs:
         return NO_GROUP
@@ -167,7 +189,7 @@ async def replace_by_topic(life: Life, random: Random) -> str:
     if (topic := topics.any_of(named, random)) is None:
         return topics.NO_TOPIC
     name, deleted = topic.name, ["topic"]
-    if name in life.model.share_groups and random.random() < 0.7:
+    if random.random() < 0.5:
         await _delete_group(life, name)
         deleted.append("group")
     if random.random() < 0.3:

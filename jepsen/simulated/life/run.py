@@ -29,6 +29,8 @@ class LifeRun(SimulatedRun):
         self.context.begin()
         for number, step in self._plan.steps():
             await self._take(number, step)
+            if not self.verdict().valid:
+                return  # The model no longer knows the cluster's state.
         await checks.erasure(self.life)
 
     async def _take(self, number: int, drawn: ScheduledFault) -> None:

@@ -17,10 +17,11 @@ SEQUELS: Final = {
     "delete-group": ("skip-days", "wait"),
     "delete-offsets": ("skip-days", "wait"),
     "switch-dead-letters": ("skip-days", "wait"),
-    "add-broker": ("remove-broker", "write", "skip-days", "wait"),
+    "add-broker": ("remove-broker", "create-plain-topic", "skip-days", "wait"),
     "fill-disks": ("work", "skip-days", "wait"),
-    "stop-broker": ("write", "skip-days", "wait"),
-    "set-clocks-wrong": ("write", "repair", "wait", "wait"),
+    "stop-broker": ("create-plain-topic", "skip-days", "wait"),
+    "set-clocks-ahead": ("write", "repair", "wait", "wait", "cut-power"),
+    "set-clocks-back": ("backfill", "repair"),
 }
 """Most often, a step is followed by these, which show its effect."""
 PAUSES_S: Final = (0, 0, 0.3, 1)

@@ -19,6 +19,7 @@ NAMES: Final = ("clicks", "jobs", "orders")
 REPLICAS: Final = 3
 PARTITIONS_MAX: Final = 3
 VALUE_BYTES: Final = 400
+BACKFILL_AGE_MS: Final = 30 * DAY_MS
 KEYS: Final = (b"ann", b"bob")
 SHORT: Final = {"retention.ms": "1500"}
 SESSIONS: Final = {**SHORT, "cleanup.policy": "compact,delete"}
@@ -109,14 +110,22 @@ async def send(life: Life, topic: Topic, partition: int, key: bytes, age_ms: int
         base_sequence=0,
     )
     offset = await life.client.produce(topic.name, partition, bytes(batch))
-    topic.partitions[partition].append(
-        model.Record(offset, key, value, len(batch), sent_ms - age_ms, sent_ms, life.now().wall_ms)
+    record = model.Record(
+        offset=offset,
+        key=key,
+        value=value,
+        size_bytes=len(batch),
+        timestamp_ms=sent_ms - age_ms,
+        sent_ms=sent_ms,
+        acknowledged_ms=life.now().wall_ms,
+        unnoticed_lag_ms=life.model.unnoticed_lag_ms,
     )
+    topic.partitions[partition].append(record)
 
 
 async def fill(life: Life, topic: Topic, random: Random) -> None:
     """Write a few records to a topic. Some repeat a key, and sometimes all are a backfill."""
-    age_ms = 30 * DAY_MS if random.random() < 0.15 else 0
+    age_ms = BACKFILL_AGE_MS if random.random() < 0.15 else 0
     for _ in range(random.choice((2, 4, 8))):
         partition = random.randrange(len(topic.partitions))
         await send(life, topic, partition, random.choice((*KEYS, b"", b"")), age_ms)
@@ -132,6 +141,13 @@ async def create(life: Life, random: Random) -> str:
     return f"{topic.name} with {topic.settings}"
 
 
+async def create_plain(life: Life, random: Random) -> str:
+    """Create a topic with the brokers' defaults, and write to it."""
+    topic = await add(life, await free_name(life, random), {}, random)
+    await fill(life, topic, random)
+    return topic.name
+
+
 async def delete(life: Life, random: Random) -> str:
     """Delete a topic, and leave its groups as they are."""
     if (topic := any_of(life.model.topics.values(), random)) is None:
@@ -144,6 +160,13 @@ async def write(life: Life, random: Random) -> str:
     """Write to all topics."""
     for topic in life.model.topics.values():
         await fill(life, topic, random)
+    return ", ".join(life.model.topics) or NO_TOPIC
+
+
+async def backfill(life: Life, random: Random) -> str:
+    """Write a record whose timestamp is long past to all topics."""
+    for topic in life.model.topics.values():
+        await send(life, topic, random.randrange(len(topic.partitions)), b"", BACKFILL_AGE_MS)
     return ", ".join(life.model.topics) or NO_TOPIC
 
 

@@ -14,6 +14,7 @@ SEED = 3
 UNAVAILABLE_S_MAX = 8
 """Maximum time without writes while a majority is up: an election, and the clients' reaction."""
 MAJORITY_LOST = ("power", "storm", "behind", "disks-full", "blackout", "rot", "delays", "swarm")
+WITHOUT_WORKLOAD = ("life",)
 WITH_FAULTS = ("queue", "txn", "table", "share", "delay")
 """Workloads that CI runs with faults, here or in `tests/jepsen/damage`."""
 
@@ -48,7 +49,7 @@ def test_a_seed_of_each() -> None:
     for outcome in sweep(plans, os.process_cpu_count() or 1):
         assert outcome.verdict.valid, (outcome.plan.command(), outcome.verdict.anomalies)
         digests.add(outcome.digest)
-        if outcome.plan.faults not in MAJORITY_LOST:
+        if outcome.plan.faults not in (*MAJORITY_LOST, *WITHOUT_WORKLOAD):
             rows = outcome.verdict.figures["availability"]
             assert all((row["without_writes_s"] or 0) < UNAVAILABLE_S_MAX for row in rows), rows
     assert len(digests) == len(plans)
