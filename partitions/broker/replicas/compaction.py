@@ -130,6 +130,9 @@ class CompactedPartition:
         first if it is too old, or if an operator has requested a compaction.
         """
         replica, config = self.replica, self.replica.config
+        if self._wanted_ms > now_ms:
+            # A clock that was ahead has left this time, which would hide all requests until then.
+            self._wanted_ms = self.completed_ms = 0
         if may_roll and self._wanted_ms < config.compaction_requested_ms <= now_ms:
             self._wanted_ms = config.compaction_requested_ms
             self.failure, self.retry_us, self._is_rewritten = "", 0, False

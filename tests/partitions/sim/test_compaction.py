@@ -94,6 +94,21 @@ def test_a_compaction_can_be_requested() -> None:
     assert cluster.run(read(client)) == list(range(55, 60))
 
 
+def test_a_clock_that_was_ahead_hides_no_later_request() -> None:
+    cluster, client = started(2, min_cleanable_dirty_ratio="1", segment_bytes="1000000")
+    for first, error_ms in (0, 86_400_000), (30, 0):
+        cluster.run(write(client, first, 30))
+        for broker in cluster.running():
+            broker.set_clock(error_ms)
+        now_ms = cluster.reactor.wall_ms() + error_ms
+        succeed(cluster, TOPIC_RESOURCE, TOPIC, ("set", "compaction.requested.ms", str(now_ms)))
+        pass_time(cluster, 3)
+        assert [state_of(broker).completed_ms for broker in cluster.running()] == 3 * [now_ms]
+        assert cluster.run(read(client)) == list(range(first + 25, first + 30))
+        for broker in cluster.running():
+            broker.set_clock(0)
+
+
 def test_a_request_whose_first_job_ended_early_is_finished_after_a_restart(monkeypatch) -> None:
     monkeypatch.setattr("partitions.broker.storage.compaction.bounds.SEGMENTS_PER_JOB", 1)
     cluster, client = started(2, min_cleanable_dirty_ratio="1")
