@@ -16,7 +16,7 @@ from partitions.broker.replicas.partition_retention import Hold, HoldReason, Lim
 from partitions.broker.replicas.retention import RetentionSweep
 from partitions.broker.storage.compaction import periods
 from partitions.broker.storage.offset_ages import OffsetAges
-from partitions.protocol.internal_topics import CONSUMER_OFFSETS
+from partitions.protocol.internal_topics import INTERNAL_TOPICS
 
 
 @mutant()
@@ -58,8 +58,9 @@ def wait_for_any_coordinator(patch: Patch) -> None:
 
     def timid(self: QueueRetention, replica: Any, done: Any) -> None:
         image = self._image()
-        offsets, running = image.topic(CONSUMER_OFFSETS), {each.node for each in image.unfenced()}
-        partitions = offsets.partitions if offsets else ()
+        running = {each.node for each in image.unfenced()}
+        internal = [topic for topic in image.topics.values() if topic.name in INTERNAL_TOPICS]
+        partitions = [partition for topic in internal for partition in topic.partitions]
         if any(running.isdisjoint(each.node for each in part.replicas) for part in partitions):
             done(Hold(HoldReason.COORDINATOR))
         else:

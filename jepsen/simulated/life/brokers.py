@@ -10,7 +10,7 @@ from partitions.clients.kafka import CONTROLLER, configs
 from partitions.clients.tools.admin.reassignments import pending_operations
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
-from partitions.protocol.internal_topics import CONSUMER_OFFSETS
+from partitions.protocol.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE
 from partitions.testing.broker import SimBroker
 from partitions.testing.copies import Violation
 from partitions.testing.network import US
@@ -57,7 +57,7 @@ YEAR_MS: Final = 365 * DAY_MS
 def first_file(random: Random) -> Settings:
     """Draw the file with which all brokers of a new cluster start."""
     file = {**random.choice(({}, *LINES[:4]))}
-    if random.random() < 0.6:
+    if random.random() < 0.7:
         file |= LONE_COORDINATORS
     if random.random() < 0.05:
         file["group.share.keep.unfinished.records"] = "false"
@@ -153,7 +153,7 @@ async def remove_broker(life: Life, random: Random) -> str:
     """Decommission, stop and remove a broker, usually the newest."""
     if len(life.files) <= BROKERS_MIN:
         return "too few brokers"
-    node = max(life.files) if random.random() < 0.6 else random.choice(list(life.files))
+    node = max(life.files) if random.random() < 0.7 else random.choice(list(life.files))
     async with life.changing():
         kind = pending_operations.DECOMMISSION
         if failure := (await pending_operations.fulfil(life.client, kind, node, 30)).failure:
@@ -170,7 +170,7 @@ async def remove_broker(life: Life, random: Random) -> str:
 
 async def skip_days(life: Life, random: Random) -> str:
     """Let more or less than the default retention pass."""
-    days = random.choice((6, 8, 8, 30))
+    days = random.choice((6, 8, 8, 8, 8, 30))
     life.cluster.reactor.epoch_ms += days * DAY_MS
     return f"{days} days"
 
@@ -179,10 +179,10 @@ async def skip_days(life: Life, random: Random) -> str:
 
 
 async def stop_broker(life: Life, random: Random) -> str:
-    """Stop a broker and leave it so, usually the coordinator of the groups."""
-    coordinator = life.cluster.leader(CONSUMER_OFFSETS, 0)
+    """Stop a broker and leave it so, usually a coordinator."""
+    coordinator = life.cluster.leader(random.choice((CONSUMER_OFFSETS, SHARE_GROUP_STATE)), 0)
     broker = random.choice(life.cluster.running())
-    if coordinator is not None and random.random() < 0.7:
+    if coordinator is not None and random.random() < 0.85:
         broker = coordinator
     async with life.changing():
         await _stop(life, broker, random)

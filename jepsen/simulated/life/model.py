@@ -122,7 +122,6 @@ class Model:
 
     def create_queue(self, name: str) -> None:
         """Make the topic `name` a queue of the group of that name, which need not exist."""
-        self.set_dead_letters(name)
         self.topics[name].readers.setdefault(name, Reader()).is_queue = True
 
     def join(self, group: str, topic: Topic) -> Reader:

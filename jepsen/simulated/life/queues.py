@@ -23,10 +23,12 @@ async def _configure(life: Life, group: str, changes: dict[str, str | None]) -> 
     await configs.alter(life.client, configs.ConfigOwnerType.GROUP, {group: changes})
 
 
-async def _give_dead_letters(life: Life, group: str) -> None:
+async def _set_dead_letters(life: Life, group: str) -> None:
     own = settings.OF_MESSAGES | settings.OF_DEAD_LETTERS
-    await life.client.create_topic(PREFIX + group, 1, topics.REPLICAS, own)
-    await _configure(life, group, {**settings.of_workers(group)})
+    async with life.changing():
+        await life.client.create_topic(PREFIX + group, 1, topics.REPLICAS, own)
+        await _configure(life, group, {**settings.of_workers(group)})
+    life.model.set_dead_letters(group)
 
 
 async def _unset_dead_letters(life: Life, group: str) -> None:
@@ -97,9 +99,9 @@ def _queues(life: Life) -> list[tuple[Topic, str]]:
 async def create(life: Life, random: Random) -> str:
     """Create a queue, and send jobs to it. In half of all cases, a worker comes at once."""
     name = await topics.free_name(life, random)
-    async with life.changing():
-        await _give_dead_letters(life, name)
-    topic = await topics.add(life, name, settings.OF_MESSAGES, random)
+    await _set_dead_letters(life, name)
+    own = random.choice(({}, {}, {}, {}, topics.SHORT, topics.SMALL))
+    topic = await topics.add(life, name, {**settings.OF_MESSAGES, **own}, random)
     async with life.changing():
         await queues.record(life.client, name, [name])
     life.model.create_queue(name)
@@ -107,6 +109,18 @@ async def create(life: Life, random: Random) -> str:
     if random.random() < 0.5:
         await topics.fill(life, topic, random)
         said += f"; {await _work(life, topic, name, random)}"
+    await topics.fill(life, topic, random)
+    return said
+
+
+async def adopt(life: Life, random: Random) -> str:
+    """Make a new topic a queue by a worker and a dead-letter topic, which come in either order."""
+    topic = await topics.add(life, await topics.free_name(life, random), {}, random)
+    await topics.fill(life, topic, random)
+    if random.random() < 0.5:
+        await _set_dead_letters(life, OTHER_GROUP)
+    said = await _work(life, topic, OTHER_GROUP, random)
+    await _set_dead_letters(life, OTHER_GROUP)
     await topics.fill(life, topic, random)
     return said
 
@@ -150,9 +164,7 @@ async def switch_dead_letters(life: Life, random: Random) -> str:
     if group in model.with_dead_letters:
         await _unset_dead_letters(life, group)
         return f"off for {group}"
-    async with life.changing():
-        await _give_dead_letters(life, group)
-    model.set_dead_letters(group)
+    await _set_dead_letters(life, group)
     return f"on for {group}"
 
 

@@ -8,22 +8,30 @@ from jepsen.simulated.life.steps import STEPS
 from jepsen.simulated.schedule import ScheduledFault
 
 NAME: Final = "life"
-DRAWS: Final = 24
-FIRST: Final = ("create-queue", "create-topic")
-LAST: Final = ("write", "skip-days", "wait")
-SEQUELS: Final = {
+DRAWS: Final = 18
+FIRST: Final = ("create-queue", "work", "create-topic")
+EXPIRY: Final = ("skip-days", "wait")
+LAST: Final = ("write", *EXPIRY)
+BEFORE: Final = {
+    "fill-disks": ("create-queue",),
+    "set-clocks-ahead": ("create-short-topic",),
+    "set-clocks-back": ("create-short-topic",),
+}
+AFTER: Final = {
     "skip-days": ("wait",),
-    "replace-queue-by-topic": ("skip-days", "wait"),
-    "delete-group": ("skip-days", "wait"),
-    "delete-offsets": ("skip-days", "wait"),
-    "switch-dead-letters": ("skip-days", "wait"),
-    "add-broker": ("remove-broker", "create-plain-topic", "skip-days", "wait"),
-    "fill-disks": ("work", "skip-days", "wait"),
-    "stop-broker": ("create-plain-topic", "skip-days", "wait"),
+    "create-queue": ("write", "wait"),
+    "adopt-topic": EXPIRY,
+    "replace-queue-by-topic": EXPIRY,
+    "delete-group": EXPIRY,
+    "delete-offsets": EXPIRY,
+    "switch-dead-letters": EXPIRY,
+    "add-broker": ("remove-broker", "create-plain-topic", *EXPIRY),
+    "fill-disks": ("work", *EXPIRY),
+    "stop-broker": ("create-plain-topic", *EXPIRY),
     "set-clocks-ahead": ("write", "repair", "wait", "wait", "cut-power"),
     "set-clocks-back": ("backfill", "repair"),
 }
-"""Most often, a step is followed by these, which show its effect."""
+"""Most often, a step comes between those of `BEFORE` and `AFTER`, which show its effect."""
 PAUSES_S: Final = (0, 0, 0.3, 1)
 
 
@@ -41,12 +49,13 @@ def draw(random: Random) -> Iterator[ScheduledFault]:
 
 def _names(random: Random) -> Iterator[str]:
     for name in _choose(STEPS, DRAWS, random):
+        is_shown = random.random() < 0.85
+        yield from BEFORE.get(name, ()) if is_shown else ()
         yield name
         if trouble := STEPS[name].begins:
             tolerant = [each for each, step in STEPS.items() if trouble in step.tolerates]
-            yield from _choose(tolerant, random.randrange(3), random)
-        if random.random() < 0.7:
-            yield from SEQUELS.get(name, ())
+            yield from _choose(tolerant, random.choice((0, 0, 1, 2)), random)
+        yield from AFTER.get(name, ()) if is_shown else ()
 
 
 def _choose(names: Iterable[str], count: int, random: Random) -> list[str]:

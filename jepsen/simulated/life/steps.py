@@ -1,6 +1,7 @@
 """Lists the steps of a cluster's life."""
 
 from collections.abc import Awaitable, Callable, Collection
+from functools import partial
 from random import Random
 from typing import Final, NamedTuple
 
@@ -43,20 +44,22 @@ STEPS: Final = {
     "wait": Step(wait, 1, ANY),
     "skip-days": Step(brokers.skip_days, 1.5, ANY),
     "create-topic": Step(topics.create, 2, [CLOCKS]),
-    "create-plain-topic": Step(topics.create_plain, 0.5, [STOPPED, CLOCKS]),
+    "create-plain-topic": Step(partial(topics.create, kinds=[{}]), 0, [STOPPED, CLOCKS]),
+    "create-short-topic": Step(partial(topics.create, kinds=[topics.SHORT]), 0, [CLOCKS]),
     "backfill": Step(topics.backfill, 0.5, [STOPPED, CLOCKS]),
     "delete-topic": Step(topics.delete, 0.5, ANY),
-    "write": Step(topics.write, 4, [STOPPED, CLOCKS]),
-    "write-busy-key": Step(topics.write_busy_key, 0.7),
+    "write": Step(topics.write, 3, [STOPPED, CLOCKS]),
+    "write-busy-key": Step(topics.write_busy_key, 1),
     "add-partition": Step(topics.add_partition, 1, [CLOCKS]),
     "alter-topic": Step(topics.alter, 2, ANY),
     "tier": Step(topics.tier, 1, [CLOCKS]),
     "trim": Step(topics.trim, 0.5, ANY),
     "compact": Step(topics.compact, 1.5, [CLOCKS]),
     "create-queue": Step(queues.create, 2),
+    "adopt-topic": Step(queues.adopt, 1),
     "delete-queue": Step(queues.delete, 0.7),
     "replace-queue-by-topic": Step(queues.replace_by_topic, 1.5),
-    "work": Step(queues.work, 4, [FULL, CLOCKS]),
+    "work": Step(queues.work, 3, [FULL, CLOCKS]),
     "switch-dead-letters": Step(queues.switch_dead_letters, 1.5),
     "delete-group": Step(queues.delete_group, 1, [FULL, CLOCKS]),
     "delete-offsets": Step(queues.delete_offsets, 1, [FULL, CLOCKS]),
@@ -64,10 +67,10 @@ STEPS: Final = {
     "edit-files": Step(brokers.edit_files, 1.5),
     "restart-broker": Step(brokers.restart, 0.7, [FULL, CLOCKS]),
     "cut-power": Step(brokers.cut_power, 0.3, [FULL, CLOCKS]),
-    "add-broker": Step(brokers.add_broker, 1),
+    "add-broker": Step(brokers.add_broker, 1.5),
     "remove-broker": Step(brokers.remove_broker, 0.5),
-    "stop-broker": Step(brokers.stop_broker, 1.5, begins=STOPPED),
-    "fill-disks": Step(brokers.fill_disks, 1, begins=FULL),
+    "stop-broker": Step(brokers.stop_broker, 2, begins=STOPPED),
+    "fill-disks": Step(brokers.fill_disks, 1.5, begins=FULL),
     "set-clocks-ahead": Step(brokers.set_clocks_ahead, 0.8, begins=CLOCKS),
     "set-clocks-back": Step(brokers.set_clocks_back, 1, begins=CLOCKS),
 }

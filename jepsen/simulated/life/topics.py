@@ -1,6 +1,6 @@
 """The steps that concern topics and their records."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from random import Random
 from typing import Final
 
@@ -22,13 +22,14 @@ VALUE_BYTES: Final = 400
 BACKFILL_AGE_MS: Final = 30 * DAY_MS
 KEYS: Final = (b"ann", b"bob")
 SHORT: Final = {"retention.ms": "1500"}
+SMALL: Final = {"retention.bytes": "1500", "segment.bytes": "1024"}
 SESSIONS: Final = {**SHORT, "cleanup.policy": "compact,delete"}
 KINDS: Final[tuple[Settings, ...]] = (
     {},
     {},
     SHORT,
     SESSIONS,
-    {"retention.bytes": "1500"},
+    SMALL,
     {"cleanup.policy": "compact"},
 )
 CHANGES: Final = {
@@ -134,18 +135,11 @@ async def fill(life: Life, topic: Topic, random: Random) -> None:
 # --- steps
 
 
-async def create(life: Life, random: Random) -> str:
-    """Create a topic, and write to it."""
-    topic = await add(life, await free_name(life, random), random.choice(KINDS), random)
+async def create(life: Life, random: Random, kinds: Sequence[Settings] = KINDS) -> str:
+    """Create a topic with the settings of one of `kinds`, and write to it."""
+    topic = await add(life, await free_name(life, random), random.choice(kinds), random)
     await fill(life, topic, random)
     return f"{topic.name} with {topic.settings}"
-
-
-async def create_plain(life: Life, random: Random) -> str:
-    """Create a topic with the brokers' defaults, and write to it."""
-    topic = await add(life, await free_name(life, random), {}, random)
-    await fill(life, topic, random)
-    return topic.name
 
 
 async def delete(life: Life, random: Random) -> str:
