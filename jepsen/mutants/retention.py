@@ -81,8 +81,8 @@ def spare_jobs_from_the_size_limit(patch: Patch) -> None:
     """Plant a bug: `retention.bytes` deletes no unfinished message."""
     wanted = RetentionSweep._wanted
 
-    def never_by_size(self: RetentionSweep, replica: Any, retention_ms: int | None = None) -> int:
-        return 0 if retention_ms == -1 else wanted(self, replica, retention_ms)
+    def never_by_size(self: RetentionSweep, replica: Any, other: Any = None) -> int:
+        return 0 if other and other.retention_ms < 0 else wanted(self, replica, other)
 
     patch.setattr(RetentionSweep, "_wanted", never_by_size)
 
@@ -98,8 +98,8 @@ def drop_dead_letters_on_full_followers(patch: Patch) -> None:
     """Plant a bug: a follower refuses dead letters as soon as it refuses other records."""
     takes = DiskGuard.takes_message
 
-    def like_any(self: DiskGuard, *arguments: Any, **kind: bool) -> bool:
-        return takes(self, *arguments, **kind | {"has_dead_letters": False})
+    def like_any(self: DiskGuard, message: Any, size: int, **kind: bool) -> bool:
+        return takes(self, message, size, **kind | {"has_dead_letters": False})
 
     patch.setattr(DiskGuard, "takes_message", like_any)
 

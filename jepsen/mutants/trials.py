@@ -110,7 +110,6 @@ SIMULATED: Final = (
     Trial("keep-queues-without-dead-letters", "simulated", "life", "late-deletion"),
     Trial("find-queues-by-name", "simulated", "life", "late-deletion"),
     Trial("wait-for-any-coordinator", "simulated", "life", "late-deletion"),
-    Trial("take-silence-for-no-queue", "simulated", "life", "lost-job"),
     Trial("let-default-retention-expire-messages", "simulated", "life", "lost-job"),
     Trial("spare-jobs-from-own-retention", "simulated", "life", "late-deletion"),
     Trial("spare-jobs-from-the-size-limit", "simulated", "life", "late-deletion"),

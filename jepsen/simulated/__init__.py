@@ -18,7 +18,8 @@ could differ between two runs depends on the seed, so runs are reproducible to t
   `operator` administers the cluster, and `mistakes` has what an operator can do wrong.
 - `health` compares what leaders report about their replicas with the truth.
 - The folder `swarm` mixes all of it, as `draw` chooses for each seed.
-- The folder `life` has no workload: an operator takes steps, and a model says which records remain.
+- `life_run` has no workload: an operator takes the steps of the folder `life`, whose model says
+  which records remain. It and the swarm collect their anomalies in `findings`.
 """
 
 from typing import Final

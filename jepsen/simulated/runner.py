@@ -12,7 +12,7 @@ from jepsen.checkers.verdict import Verdict, merged
 from jepsen.faults import evidence
 from jepsen.histories.operation import INVOKE, NEMESIS, Op, named
 from jepsen.simulated.life import schedule as life
-from jepsen.simulated.life.run import LifeRun
+from jepsen.simulated.life_run import LifeRun
 from jepsen.simulated.plan import SimulationPlan
 from jepsen.simulated.run import SimulatedRun
 from jepsen.simulated.swarm.run import SwarmRun

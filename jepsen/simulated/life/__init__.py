@@ -5,7 +5,7 @@
 An operator takes one step of the manual after another. After each, all partitions are read and
 compared with a model.
 
-- `schedule` draws the steps, and `run` takes them.
+- `schedule` draws the steps, and `jepsen.simulated.life_run` takes them.
 - `steps` has them by name, and `topics`, `queues` and `brokers` carry them out. `state` is what
   they share.
 - `model` says of each record whether it must exist, may be gone, or must be gone. `limits` tells it

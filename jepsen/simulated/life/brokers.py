@@ -86,7 +86,8 @@ async def _start(life: Life, broker: SimBroker, lines: Settings) -> None:
     async with life.changing():
         _start_with(life, broker, lines)
     life.model.defaults.agree(list(life.files.values()))
-    life.model.start_broker()
+    life.model.believe_clocks()
+    life.model.disturb()
 
 
 async def _stop(life: Life, broker: SimBroker, random: Random) -> None:
@@ -114,7 +115,8 @@ async def cut_power(life: Life, random: Random) -> str:
         for broker in running:
             broker.start()
     life.model.remembers_fast_clock = False
-    life.model.start_broker()
+    life.model.believe_clocks()
+    life.model.disturb()
     return "all brokers"
 
 
@@ -172,6 +174,7 @@ async def skip_days(life: Life, random: Random) -> str:
     """Let more or less than the default retention pass."""
     days = random.choice((6, 8, 8, 8, 8, 30))
     life.cluster.reactor.epoch_ms += days * DAY_MS
+    life.model.believe_clocks()
     return f"{days} days"
 
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from random import Random
 from typing import Final
 
-from jepsen.simulated.life.model import GRACE_MS, Fate, Record, Topic
+from jepsen.simulated.life.model import GRACE_MS, ModelledRecord, ModelledTopic, RecordFate
 from jepsen.simulated.life.state import Life
 from partitions.clients.kafka import ClientError
 from partitions.clients.kafka.groups import progress
@@ -27,20 +27,20 @@ async def records(life: Life) -> None:
                 await _check_partition(life, topic, partition)
 
 
-async def _check_partition(life: Life, topic: Topic, partition: int) -> None:
+async def _check_partition(life: Life, topic: ModelledTopic, partition: int) -> None:
     model, known = life.model, topic.partitions[partition]
     # Reading takes time, so what must be gone is decided before it, and what must exist after it.
     model.apply_rules()
-    overdue = [each for each in known if model.fate(topic, each) is Fate.MUST_BE_GONE]
+    overdue = [each for each in known if model.fate(topic, each) is RecordFate.MUST_BE_GONE]
     start, found = await _read(life, topic.name, partition)
     for record in known:
         if found.get(record.offset) == record.value:
             record.may_have_expired = False  # From now on, only the present rules may delete it.
     model.apply_rules()
-    needed = [each for each in known if model.fate(topic, each) is Fate.MUST_EXIST]
-    life.findings.checked[Fate.MUST_EXIST.value] += len(needed)
-    life.findings.checked[Fate.MUST_BE_GONE.value] += len(overdue)
-    life.findings.checked[Fate.MAY_BE_GONE.value] += len(known) - len(needed) - len(overdue)
+    needed = [each for each in known if model.fate(topic, each) is RecordFate.MUST_EXIST]
+    life.findings.checked[RecordFate.MUST_EXIST.value] += len(needed)
+    life.findings.checked[RecordFate.MUST_BE_GONE.value] += len(overdue)
+    life.findings.checked[RecordFate.MAY_BE_GONE.value] += len(known) - len(needed) - len(overdue)
     if lost := [each for each in needed if found.get(each.offset) != each.value]:
         name = "lost-job" if model.queues(topic) else "early-deletion"
         life.findings.add(name, _describe(life, topic, partition, lost, "are gone"))
@@ -64,7 +64,9 @@ async def _read(life: Life, topic: str, partition: int) -> tuple[int, dict[int, 
     return start, {record.offset: record.value for record in found}
 
 
-def _describe(life: Life, topic: Topic, partition: int, wrong: list[Record], what: str) -> str:
+def _describe(
+    life: Life, topic: ModelledTopic, partition: int, wrong: list[ModelledRecord], what: str
+) -> str:
     now, limits = life.now(), life.model.limits(topic)
     queues = [group for group, reader in topic.readers.items() if reader.is_queue]
     return (

@@ -11,7 +11,7 @@ HOUR_MS: Final = 3_600_000
 DAY_MS: Final = 24 * HOUR_MS
 
 
-class Limits(NamedTuple):
+class ModelledLimits(NamedTuple):
     """What a topic keeps. The defaults are those of the manual."""
 
     age_ms: float = 7 * DAY_MS
@@ -36,9 +36,9 @@ def _limit(text: str) -> float:
     return inf if int(text) < 0 else int(text)
 
 
-def keeping_most(limits: Sequence[Limits]) -> Limits:
+def keeping_most(limits: Sequence[ModelledLimits]) -> ModelledLimits:
     """Return the limits that delete only what all of `limits` delete."""
-    return Limits(
+    return ModelledLimits(
         max(each.age_ms for each in limits),
         max(each.size_bytes for each in limits),
         frozenset.intersection(*[each.policy for each in limits]),
@@ -46,15 +46,15 @@ def keeping_most(limits: Sequence[Limits]) -> Limits:
 
 
 class _Agreement(NamedTuple):
-    in_force: Limits
+    in_force: ModelledLimits
     last_policy: frozenset[str]
     """The last policy that was not empty."""
 
     def after(self, files: Iterable[Settings]) -> _Agreement:
         """Return what holds once the running brokers have these files."""
         # A missing line stands for the default, unless that would delete more than so far.
-        unnamed = keeping_most([Limits(), self.in_force])._replace(
-            policy=Limits().policy if "delete" in self.last_policy else self.last_policy
+        unnamed = keeping_most([ModelledLimits(), self.in_force])._replace(
+            policy=ModelledLimits().policy if "delete" in self.last_policy else self.last_policy
         )
         agreed = keeping_most([unnamed.overridden(file, "log.") for file in files])
         return _Agreement(agreed, agreed.policy or self.last_policy)
@@ -69,7 +69,7 @@ class BrokerDefaults:
 
     def __init__(self, first_file: Settings) -> None:
         self.of_cluster: dict[str, str] = {}
-        first = Limits().overridden(first_file, "log.")
+        first = ModelledLimits().overridden(first_file, "log.")
         self._candidates = {_Agreement(first, first.policy)}
 
     def agree(self, files: Sequence[Settings]) -> None:
@@ -80,7 +80,7 @@ class BrokerDefaults:
         """Note that only the brokers with these files run, perhaps for a moment."""
         self._candidates |= {each.after(files) for each in self._candidates}
 
-    def for_topic(self, own: Settings) -> list[Limits]:
+    def for_topic(self, own: Settings) -> list[ModelledLimits]:
         """Return the limits that may be in force for a topic with these settings."""
         return [
             each.in_force.overridden(self.of_cluster, "log.").overridden(own)

@@ -10,7 +10,7 @@ from enum import Enum
 from math import inf
 from typing import Final, NamedTuple
 
-from jepsen.simulated.life.limits import BrokerDefaults, Limits, Settings, keeping_most
+from jepsen.simulated.life.limits import BrokerDefaults, ModelledLimits, Settings, keeping_most
 
 GRACE_MS: Final = 1500
 """Brokers that are left alone for this long have deleted what is due."""
@@ -22,7 +22,7 @@ MERGED_SHARE: Final = 1 / 16
 """With `compact,delete`, a compaction delays a record's expiry by this share of the retention."""
 
 
-class Fate(Enum):
+class RecordFate(Enum):
     MUST_EXIST = "must exist"
     MAY_BE_GONE = "may be gone"
     MUST_BE_GONE = "must be gone"
@@ -36,7 +36,7 @@ class Now(NamedTuple):
 
 
 @dataclass
-class Record:
+class ModelledRecord:
     """An acknowledged record, which is alone in its batch."""
 
     offset: int
@@ -70,7 +70,7 @@ class Record:
 
 
 @dataclass
-class Reader:
+class TopicReader:
     """What one share group has done in one topic. The sets have the values of records."""
 
     has_joined: bool = False
@@ -81,36 +81,36 @@ class Reader:
 
 
 @dataclass
-class Topic:
+class ModelledTopic:
     """A topic, from its creation to its deletion. Another of the same name inherits nothing."""
 
     name: str
     settings: dict[str, str]
-    partitions: list[list[Record]]
+    partitions: list[list[ModelledRecord]]
     """The records from each partition's log start on."""
-    readers: dict[str, Reader] = field(default_factory=dict)
+    readers: dict[str, TopicReader] = field(default_factory=dict)
     has_met_fast_clock: bool = False
     may_be_compacted: bool = False
 
-    def records(self) -> Iterator[Record]:
+    def records(self) -> Iterator[ModelledRecord]:
         """Yield the records of all partitions."""
         for partition in self.partitions:
             yield from partition
 
 
-class Model:
+class RetentionModel:
     """The topics and groups of a cluster, and the rules by which their records go."""
 
     def __init__(self, now: Callable[[], Now], first_file: Settings) -> None:
         self.defaults = BrokerDefaults(first_file)
-        self.topics: dict[str, Topic] = {}
+        self.topics: dict[str, ModelledTopic] = {}
         self.share_groups: set[str] = set()
         self.with_dead_letters: set[str] = set()
         """The groups whose settings name a dead-letter topic. Settings outlive their group."""
         self.clock_error_ms = 0
         """Some or all brokers' clocks are this far ahead."""
         self.unnoticed_lag_ms = 0
-        """A broker has started with a clock that is this far behind, so it knows no better one."""
+        """Clocks are this far behind, and a broker may know no better time."""
         self.remembers_fast_clock = False
         """Whether a broker may still run whose clock was ahead. It goes by that time for a day."""
         self.may_lack_coordinator = False
@@ -122,12 +122,12 @@ class Model:
 
     def create_queue(self, name: str) -> None:
         """Make the topic `name` a queue of the group of that name, which need not exist."""
-        self.topics[name].readers.setdefault(name, Reader()).is_queue = True
+        self.topics[name].readers.setdefault(name, TopicReader()).is_queue = True
 
-    def join(self, group: str, topic: Topic) -> Reader:
+    def join(self, group: str, topic: ModelledTopic) -> TopicReader:
         """Note that a worker of a share group reads a topic."""
         self.share_groups.add(group)
-        reader = topic.readers.setdefault(group, Reader())
+        reader = topic.readers.setdefault(group, TopicReader())
         reader.has_joined = True
         reader.is_queue |= group in self.with_dead_letters
         return reader
@@ -150,7 +150,7 @@ class Model:
         for topic in self.topics.values():
             topic.readers.pop(group, None)
 
-    def compact(self, topic: Topic) -> list[Record]:
+    def compact(self, topic: ModelledTopic) -> list[ModelledRecord]:
         """Note that all replicas were compacted on request, and return the removed records."""
         removed = [
             record
@@ -162,37 +162,37 @@ class Model:
             record.is_removed = True
         return removed
 
-    def start_broker(self) -> None:
-        """Note that a broker has started."""
+    def believe_clocks(self) -> None:
+        """Note that a broker has started, or that a day has passed. Either ends its doubt about a
+        clock that was set back."""
         self.unnoticed_lag_ms = max(0, -self.clock_error_ms)
-        self.disturb()
 
     def disturb(self) -> None:
         """Note that leaders may have moved, so that their work begins anew."""
         self._calm_since_ms = self._now().uptime_ms
 
-    def _readers(self, group: str) -> list[Reader]:
+    def _readers(self, group: str) -> list[TopicReader]:
         return [topic.readers[group] for topic in self.topics.values() if group in topic.readers]
 
     # --- what follows from it
 
-    def limits(self, topic: Topic) -> Limits:
+    def limits(self, topic: ModelledTopic) -> ModelledLimits:
         """Return the limits that brokers must enforce."""
         return keeping_most(self.defaults.for_topic(topic.settings))
 
-    def fate(self, topic: Topic, record: Record) -> Fate:
+    def fate(self, topic: ModelledTopic, record: ModelledRecord) -> RecordFate:
         """Return what holds for a record since the last call of `apply_rules`."""
         patience_ms: float = GRACE_MS
         if topic.has_met_fast_clock:
             patience_ms += self.limits(topic).age_ms
         waited_ms = self._now().uptime_ms - max(record.due_since_ms, self._calm_since_ms)
         if record.is_removed or waited_ms > patience_ms:
-            return Fate.MUST_BE_GONE
+            return RecordFate.MUST_BE_GONE
         if record.may_have_expired or record.may_be_compacted:
-            return Fate.MAY_BE_GONE
-        return Fate.MUST_EXIST
+            return RecordFate.MAY_BE_GONE
+        return RecordFate.MUST_EXIST
 
-    def queues(self, topic: Topic) -> list[Reader]:
+    def queues(self, topic: ModelledTopic) -> list[TopicReader]:
         """Return the groups whose unfinished jobs `retention.ms` must spare."""
         if "retention.ms" in topic.settings or not self._keeps_jobs:
             return []
@@ -211,7 +211,9 @@ class Model:
                         self._permit_deletion(topic, records, limits)
                 self._demand_deletion(topic, records)
 
-    def _permit_compaction(self, topic: Topic, records: list[Record], limits: Limits) -> None:
+    def _permit_compaction(
+        self, topic: ModelledTopic, records: list[ModelledRecord], limits: ModelledLimits
+    ) -> None:
         topic.may_be_compacted = True
         merged_ms = limits.age_ms * MERGED_SHARE if "delete" in limits.policy else inf
         for position, record in enumerate(records):
@@ -219,7 +221,9 @@ class Model:
             until_ms = record.latest_start_ms + int(topic.settings["segment.ms"]) + merged_ms
             record.merged_until_ms = max(record.merged_until_ms, min(until_ms, self._now().wall_ms))
 
-    def _permit_deletion(self, topic: Topic, records: list[Record], limits: Limits) -> None:
+    def _permit_deletion(
+        self, topic: ModelledTopic, records: list[ModelledRecord], limits: ModelledLimits
+    ) -> None:
         fastest_ms = self._now().wall_ms + max(0, self.clock_error_ms)
         queues, is_held = self.queues(topic), False
         later_bytes = sum(record.size_bytes for record in records)
@@ -231,7 +235,7 @@ class Model:
             if (is_old and not is_held) or later_bytes >= limits.size_bytes:
                 record.may_have_expired = True
 
-    def _demand_deletion(self, topic: Topic, records: list[Record]) -> None:
+    def _demand_deletion(self, topic: ModelledTopic, records: list[ModelledRecord]) -> None:
         limits, uptime_ms = self.limits(topic), self._now().uptime_ms
         due = 0
         if "delete" in limits.policy:
@@ -239,7 +243,7 @@ class Model:
         for position, record in enumerate(records):
             record.due_since_ms = min(record.due_since_ms, uptime_ms) if position < due else inf
 
-    def _due_by_age(self, topic: Topic, records: list[Record]) -> int:
+    def _due_by_age(self, topic: ModelledTopic, records: list[ModelledRecord]) -> int:
         """Return how many of a partition's first records `retention.ms` must delete.
 
         Whole segments go, oldest first. So a record waits for those that may share its segment.
@@ -264,7 +268,7 @@ class Model:
             for record in records
         )
 
-    def _due_by_size(self, topic: Topic, records: list[Record]) -> int:
+    def _due_by_size(self, topic: ModelledTopic, records: list[ModelledRecord]) -> int:
         """Return how many of a partition's first records `retention.bytes` must delete."""
         enough_bytes = self.limits(topic).size_bytes + int(topic.settings["segment.bytes"])
         later_bytes = 0
@@ -276,5 +280,5 @@ class Model:
         return 0
 
 
-def _is_superseded(records: list[Record], position: int) -> bool:
+def _is_superseded(records: list[ModelledRecord], position: int) -> bool:
     return any(later.key == records[position].key for later in records[position + 1 :])

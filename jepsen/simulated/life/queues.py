@@ -4,7 +4,7 @@ from random import Random
 from typing import Final
 
 from jepsen.simulated.life import checks, topics
-from jepsen.simulated.life.model import Fate, Topic
+from jepsen.simulated.life.model import ModelledTopic, RecordFate
 from jepsen.simulated.life.state import Life, Trouble
 from partitions.clients.kafka import configs, queues
 from partitions.clients.kafka.groups import descriptions, resets
@@ -44,7 +44,7 @@ async def _delete_group(life: Life, group: str) -> None:
     life.model.delete_group(group)
 
 
-async def _work(life: Life, topic: Topic, group: str, random: Random) -> str:
+async def _work(life: Life, topic: ModelledTopic, group: str, random: Random) -> str:
     """Run a worker that accepts most jobs, and may reject or drop one."""
     model, name = life.model, f"worker-{next(life.serials)}"
     if group not in model.share_groups:
@@ -69,7 +69,7 @@ async def _work(life: Life, topic: Topic, group: str, random: Random) -> str:
         value = job.record.value or b""
         model.apply_rules()
         is_kept = any(
-            each.value == value and model.fate(topic, each) is Fate.MUST_EXIST
+            each.value == value and model.fate(topic, each) is RecordFate.MUST_EXIST
             for each in topic.records()
         )
         reader.perhaps_finished.add(value)
@@ -84,7 +84,7 @@ async def _work(life: Life, topic: Topic, group: str, random: Random) -> str:
     return f"{group} got {len(jobs)} jobs of {topic.name}, {said}"
 
 
-def _queues(life: Life) -> list[tuple[Topic, str]]:
+def _queues(life: Life) -> list[tuple[ModelledTopic, str]]:
     return [
         (topic, group)
         for topic in life.model.topics.values()

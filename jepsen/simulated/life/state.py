@@ -6,10 +6,10 @@ from enum import Enum
 from itertools import count
 from typing import Final
 
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.life.limits import Settings
-from jepsen.simulated.life.model import Model, Now
+from jepsen.simulated.life.model import Now, RetentionModel
 from jepsen.simulated.mistakes import until
-from jepsen.simulated.swarm.findings import Findings
 from partitions.testing.client import SimClient
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import SETTLE_US, Violation
@@ -32,7 +32,7 @@ class Life:
 
     def __init__(self, cluster: SimCluster, first_file: Settings) -> None:
         self.cluster = cluster
-        self.model = Model(self.now, first_file)
+        self.model = RetentionModel(self.now, first_file)
         self.findings = Findings(CHECKED)
         self.files: dict[int, Settings] = {}
         """For each broker of the cluster, the lines of its file that concern retention."""

@@ -5,9 +5,8 @@ from random import Random
 from typing import Final
 
 from jepsen.simulated import tiering
-from jepsen.simulated.life import model
 from jepsen.simulated.life.limits import DAY_MS, HOUR_MS, Settings
-from jepsen.simulated.life.model import Topic
+from jepsen.simulated.life.model import ModelledRecord, ModelledTopic
 from jepsen.simulated.life.state import Life
 from partitions.clients.kafka import configs, topics
 from partitions.clients.tools.admin import compaction
@@ -43,7 +42,7 @@ TIERED: Final = {
 NO_TOPIC: Final = "no topic fits"
 
 
-def any_of(candidates: Iterable[Topic], random: Random) -> Topic | None:
+def any_of(candidates: Iterable[ModelledTopic], random: Random) -> ModelledTopic | None:
     """Draw one of these topics, if there are any."""
     listed = list(candidates)
     return random.choice(listed) if listed else None
@@ -66,36 +65,38 @@ def small_segments(random: Random) -> dict[str, str]:
     }
 
 
-async def add(life: Life, name: str, kind: Settings, random: Random) -> Topic:
+async def add(life: Life, name: str, kind: Settings, random: Random) -> ModelledTopic:
     """Create an empty topic."""
     settings, partitions = small_segments(random) | dict(kind), random.choice((1, 1, 2))
     async with life.changing():
         await life.client.create_topic(name, partitions, REPLICAS, settings)
-    topic = life.model.topics[name] = Topic(name, settings, [[] for _ in range(partitions)])
+    topic = life.model.topics[name] = ModelledTopic(name, settings, [[] for _ in range(partitions)])
     return topic
 
 
-async def remove(life: Life, topic: Topic) -> None:
+async def remove(life: Life, topic: ModelledTopic) -> None:
     """Delete a topic."""
     async with life.changing():
         await life.client.delete_topic(topic.name)
     forget(life, topic)
 
 
-def forget(life: Life, topic: Topic) -> None:
+def forget(life: Life, topic: ModelledTopic) -> None:
     """Tell the model that a topic was deleted."""
     del life.model.topics[topic.name]
     life.erased |= {record.value for record in topic.records()}
 
 
-async def configure(life: Life, topic: Topic, changes: dict[str, str | None]) -> None:
+async def configure(life: Life, topic: ModelledTopic, changes: dict[str, str | None]) -> None:
     """Change a topic's settings. None deletes one."""
     async with life.changing():
         await configs.alter(life.client, configs.ConfigOwnerType.TOPIC, {topic.name: changes})
     topic.settings = {name: value for name, value in (topic.settings | changes).items() if value}
 
 
-async def send(life: Life, topic: Topic, partition: int, key: bytes, age_ms: int = 0) -> None:
+async def send(
+    life: Life, topic: ModelledTopic, partition: int, key: bytes, age_ms: int = 0
+) -> None:
     """Write one record with a unique value, and a timestamp that is `age_ms` old."""
     if life.model.clock_error_ms <= -HOUR_MS:
         return  # Brokers refuse timestamps that are so far in their future.
@@ -111,7 +112,7 @@ async def send(life: Life, topic: Topic, partition: int, key: bytes, age_ms: int
         base_sequence=0,
     )
     offset = await life.client.produce(topic.name, partition, bytes(batch))
-    record = model.Record(
+    record = ModelledRecord(
         offset=offset,
         key=key,
         value=value,
@@ -124,7 +125,7 @@ async def send(life: Life, topic: Topic, partition: int, key: bytes, age_ms: int
     topic.partitions[partition].append(record)
 
 
-async def fill(life: Life, topic: Topic, random: Random) -> None:
+async def fill(life: Life, topic: ModelledTopic, random: Random) -> None:
     """Write a few records to a topic. Some repeat a key, and sometimes all are a backfill."""
     age_ms = BACKFILL_AGE_MS if random.random() < 0.15 else 0
     for _ in range(random.choice((2, 4, 8))):

@@ -5,8 +5,7 @@ Each seed takes only a few of each. If all were always on, they would hide each 
 is killed every second never gets to recycle its log.
 
 A run has three phases: a storm of overlapping random faults, single faults on the healed cluster,
-and an idle period. Start reading at `jepsen.simulated.draw`, then `run`. `findings` collects what
-the checks find.
+and an idle period. Start reading at `jepsen.simulated.draw`, then `run`.
 
 - During the storm: `ledgers` writes to topics with random features, `delay_topics` disturbs their
   delay topics, and `queues` runs a share group with dead letters. `watches` inspects the brokers'

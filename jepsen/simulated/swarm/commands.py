@@ -6,9 +6,9 @@ from random import Random
 from typing import Final
 
 from jepsen.simulated.context import SimulatedContext
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.operator import LEADER_RATE, RATES
-from jepsen.simulated.swarm.findings import Findings
 from metadata.cluster.image import MetadataImage
 from partitions.clients.copy.model import CopyError
 from partitions.clients.kafka import ClientError, configs

@@ -9,9 +9,9 @@ from contextlib import suppress
 from random import Random
 from typing import Final
 
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.swarm.commands import newest_image
 from jepsen.simulated.swarm.delay_topics import waiting_in
-from jepsen.simulated.swarm.findings import Findings
 from metadata.cluster.acls import AclOperation, AclResourceType
 from metadata.cluster.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from partitions.clients.copy.cluster import describing

@@ -11,10 +11,10 @@ from random import Random
 from typing import Final
 
 from jepsen.simulated.context import SimulatedContext
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.starts import any_call
 from jepsen.simulated.swarm import copied_state, promoted_side
 from jepsen.simulated.swarm.commands import attempt, newest_image
-from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.ledgers import read_whole
 from partitions.clients.copy.mirror.following import Mirror
 from partitions.clients.copy.mirror.promotion import Promotion

@@ -7,7 +7,7 @@ from random import Random
 from typing import Final
 
 from jepsen.simulated.context import SimulatedContext
-from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.findings import Findings
 from partitions.broker.delays.replicas import DelayPartition
 from partitions.broker.replicas.replica import PartitionReplica
 from partitions.clients.kafka import ClientError, configs, delays

@@ -5,8 +5,8 @@ from collections.abc import Mapping
 from random import Random
 from typing import Final, NamedTuple
 
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.mistakes import until
-from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.lone_faults import TOPIC, produce
 from partitions.clients.kafka import (
     ClientError,

@@ -9,9 +9,9 @@ from collections.abc import Callable
 from random import Random
 from typing import Final
 
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.swarm.commands import newest_image
-from jepsen.simulated.swarm.findings import Findings
 from metadata.cluster.image import Partition
 from partitions.clients.kafka import ClientError
 from partitions.protocol.records import Record, build_batch

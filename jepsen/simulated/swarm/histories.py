@@ -10,9 +10,9 @@ from contextlib import suppress
 from random import Random
 from typing import Final, NamedTuple
 
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.starts import any_call
-from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.old_groups import OldGroups
 from partitions.broker.api.transactions import end_txn
 from partitions.broker.assembly.rewound import START_AGAIN

@@ -6,8 +6,8 @@ from functools import partial
 from random import Random
 from typing import Final, NamedTuple
 
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.mistakes import until
-from jepsen.simulated.swarm.findings import Findings
 from partitions.broker.replicas.replica import PartitionReplica
 from partitions.broker.storage import sidecar
 from partitions.broker.storage.tables.pages import salvage

@@ -18,8 +18,8 @@ from jepsen.histories.operation import FAIL, INFO, OK
 from jepsen.simulated.client import SEQUENCES
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.draw import FEATURES
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.swarm.delay_topics import SIZE_LIMIT, DelayTopicKeeper, waiting_in
-from jepsen.simulated.swarm.findings import Findings
 from metadata.cluster.settings.delays import DELAY_TARGET
 from partitions.clients.kafka import ClientError, delays
 from partitions.clients.registry import topic as registry_topic

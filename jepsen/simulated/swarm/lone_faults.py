@@ -13,8 +13,8 @@ from typing import Final
 
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.draw import UNSYNCED_BYTES
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.swarm.commands import complaints
-from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.indexes import rot_indexes
 from partitions.clients.kafka import Client, ClientError
 from partitions.protocol.records import Record, build_batch

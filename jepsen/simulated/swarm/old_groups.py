@@ -10,7 +10,7 @@ from random import Random
 from typing import Any, Final
 
 from jepsen.clients.members import WorkloadGroup, WorkloadMember
-from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.swarm.old_age import Aging
 from partitions.broker.coordinators.groups.share.state_records import ShareKey
 from partitions.clients.kafka import (

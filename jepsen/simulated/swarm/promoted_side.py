@@ -9,7 +9,7 @@ from collections.abc import Collection
 from random import Random
 from typing import Final
 
-from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.findings import Findings
 from metadata.cluster.acls import (
     MATCH,
     WILDCARD,

@@ -13,8 +13,8 @@ from typing import Final
 
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.draw import DEAD_LETTER_TOPICS
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.swarm import commands
-from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.ledgers import read_whole
 from partitions.clients.kafka import ClientError, configs
 from partitions.clients.kafka.groups import progress

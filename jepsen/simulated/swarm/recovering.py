@@ -18,10 +18,10 @@ from typing import Final
 
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.draw import STORM_S
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.starts import any_call
 from jepsen.simulated.swarm.delay_topics import check_recovered_delay_topics
-from jepsen.simulated.swarm.findings import Findings
 from partitions.broker import recover
 from partitions.broker.recover.object_store import NO_BUCKET
 from partitions.testing.broker import SimBroker

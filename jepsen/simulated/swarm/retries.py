@@ -9,7 +9,7 @@ from contextlib import suppress
 from random import Random
 from typing import Final
 
-from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.swarm.ledgers import read_whole
 from jepsen.simulated.swarm.lone_faults import FAILOVER_US, RETURN_US
 from partitions.clients.kafka import ClientError

@@ -20,6 +20,7 @@ from jepsen.simulated.draw import (
     UNSYNCED_BYTES,
     Draw,
 )
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.plan import SimulationPlan
 from jepsen.simulated.run import LIMIT_US, REPLICAS, SimulatedRun
 from jepsen.simulated.swarm import (
@@ -33,7 +34,6 @@ from jepsen.simulated.swarm import (
 )
 from jepsen.simulated.swarm.backups import Backups
 from jepsen.simulated.swarm.copying import Copying, Mirroring
-from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.groups import DeletionDraw, Deletions, FullDisks, FullDisksDraw
 from jepsen.simulated.swarm.healing import Healing
 from jepsen.simulated.swarm.histories import CloneScript, RestoreDraw, RestoreScript

@@ -11,7 +11,7 @@ from dataclasses import replace
 from random import Random
 from typing import Final, NamedTuple
 
-from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.swarm.lone_faults import PARTITIONS, TOPIC, produce
 from partitions.clients.kafka import ClientError
 from partitions.protocol.health_causes import HealthCause

@@ -3,7 +3,7 @@
 from random import Random
 from typing import Final, NamedTuple
 
-from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.findings import Findings
 from partitions.clients.kafka import ClientError, TopicPartition, records
 from partitions.protocol import wire
 from partitions.protocol.records import Record, build_batch

@@ -11,9 +11,9 @@ from random import Random
 from typing import Final
 
 from jepsen.simulated import tiering
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.swarm.commands import newest_image
-from jepsen.simulated.swarm.findings import Findings
 from partitions.clients.kafka import ClientError, TopicPartition, configs
 from partitions.clients.kafka import tiering as requests
 from partitions.clients.kafka.configs import ConfigOwnerType

@@ -7,7 +7,7 @@ from random import Random
 from typing import Final
 
 from jepsen.simulated.context import SimulatedContext
-from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.findings import Findings
 from metadata.cluster.feature_levels import STOP_RESERVATIONS
 from metadata.cluster.quorum.stop_reservations import RESERVED_US
 from partitions.broker.assembly.broker import Broker

@@ -9,7 +9,7 @@ restarted at a new address, which some peers do not know yet.
 from random import Random
 from typing import Final
 
-from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.swarm.lone_faults import PARTITIONS, TOPIC, failed_writes
 from partitions.broker.replicas.draining.slow_disk import SLOW_AFTER_US
 from partitions.broker.replicas.redundancy import StopRisk

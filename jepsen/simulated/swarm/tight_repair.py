@@ -8,9 +8,9 @@ replicas.
 from random import Random
 from typing import Final
 
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.swarm.commands import newest_image
-from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.healing import SETTINGS
 from jepsen.simulated.swarm.lone_faults import TOPIC, failed_writes, produce
 from partitions.testing.cluster import SimCluster

@@ -9,7 +9,7 @@ import pytest
 
 from jepsen.simulated import SimulationPlan, run_seed
 from jepsen.simulated.life import limits, model
-from jepsen.simulated.life.model import Fate
+from jepsen.simulated.life.model import RecordFate
 from jepsen.simulated.life.state import CHECKED
 from jepsen.simulated.life.steps import STEPS
 
@@ -29,7 +29,7 @@ def test_the_cluster_agrees_with_the_model(seeds: range) -> None:
         outcome = run_seed("queue", "life", seed)
         assert outcome.verdict.valid, (outcome.plan.command(), outcome.verdict.anomalies)
         checked.update(outcome.verdict.figures[CHECKED])
-    assert checked[Fate.MUST_EXIST.value] and checked[Fate.MUST_BE_GONE.value]
+    assert checked[RecordFate.MUST_EXIST.value] and checked[RecordFate.MUST_BE_GONE.value]
 
 
 def test_every_step_is_drawn() -> None:

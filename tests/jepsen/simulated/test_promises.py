@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from jepsen.simulated.swarm.findings import CHECKED, Findings
+from jepsen.simulated.findings import CHECKED, Findings
 from jepsen.simulated.swarm.stops import StopScript
 from jepsen.simulated.swarm.tight_repair import TightRepair
 from metadata.cluster.reconciling.repair_space import RepairSpace

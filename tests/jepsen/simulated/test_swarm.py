@@ -19,9 +19,9 @@ from jepsen.simulated import WORKLOADS, SimulationPlan, mistakes, operator, simu
 from jepsen.simulated import draw as tables
 from jepsen.simulated.draw import Draw, draw
 from jepsen.simulated.faults import FAULTS
+from jepsen.simulated.findings import CHECKED, Findings
 from jepsen.simulated.schedule import ScheduledFault
 from jepsen.simulated.swarm.delay_topics import waiting_in
-from jepsen.simulated.swarm.findings import CHECKED, Findings
 from jepsen.simulated.swarm.healing import Healing
 from jepsen.simulated.swarm.ledgers import DELAY_TOPIC_CONFIGS
 from jepsen.simulated.swarm.watches import check_rest

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from jepsen.simulated.draw import DISK_BYTES_PER_S, draw
-from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.swarm.throttled_disks import ThrottledDisks
 from partitions.broker.storage.syncing import PinnedSegment
 from partitions.testing import Violation

@@ -3,7 +3,7 @@
 import pytest
 
 from jepsen.mutants import MUTANTS
-from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.swarm.groups import DeletionDraw, Deletions, FullDisks, FullDisksDraw
 
 LOW = FullDisksDraw((0.9, 0.9, 0.9), has_transaction=False)

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from jepsen.mutants import MUTANTS
-from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.swarm.histories import CloneScript, RestoreDraw, RestoreScript
 from metadata.cluster.feature_levels import TIMELINES
 from metadata.cluster.quorum import controller

@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.swarm.slow_clients import MIB, QUICK_US, TOPIC, CrowdDraw, SlowClients
 from partitions.broker.server import RequestBudget
 from partitions.broker.server.host import stalled_clients

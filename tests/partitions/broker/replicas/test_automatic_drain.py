@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from jepsen.simulated.swarm.findings import Findings
+from jepsen.simulated.findings import Findings
 from jepsen.simulated.swarm.lone_faults import PARTITIONS, TOPIC, produce
 from jepsen.simulated.swarm.sick_brokers import FAULTS, SickBrokers, SicknessDraw
 from partitions.broker.assembly.operations import facts_of

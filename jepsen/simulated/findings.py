@@ -1,5 +1,5 @@
-"""Collects the anomalies that a swarm test (a simulation with a random mix of features and faults)
-finds, so that it can continue and report them all at its end."""
+"""Collects the anomalies that a simulation finds outside its history, so that it can continue and
+report them all at its end."""
 
 from collections import Counter
 from typing import Final
