@@ -11,6 +11,7 @@ from partitions.clients.kafka.groups import descriptions, resets
 from partitions.clients.kafka.groups.share_consumer import ACCEPT, REJECT, ShareConsumer
 from partitions.clients.tools.admin.queues import deletion, settings
 from partitions.clients.tools.admin.queues.lookup import DEAD_LETTER_SETTING, PREFIX
+from partitions.testing.command import SimCommand
 from partitions.testing.copies import Violation
 
 OTHER_GROUP: Final = "workers"
@@ -130,11 +131,12 @@ async def delete(life: Life, random: Random) -> str:
     if not _queues(life):
         return NO_GROUP
     topic, group = random.choice(_queues(life))
-    planned = await deletion.plan(life.client, f"{topic.name}:{group}", ())
+    client = SimCommand(life.cluster).client(life.cluster)  # It does not wait for deleted topics.
+    planned = await deletion.plan(client, f"{topic.name}:{group}", ())
     parts = [part for part in planned.parts if not part.kept_because]
     for part in parts:
         async with life.changing():
-            await deletion.delete(life.client, planned.queue, part)
+            await deletion.delete(client, planned.queue, part)
         match part.kind:
             case deletion.PartKind.TOPIC if part.name == topic.name:
                 topics.forget(life, topic)
@@ -144,6 +146,7 @@ async def delete(life: Life, random: Random) -> str:
                 life.model.delete_group(group)
             case deletion.PartKind.SETTINGS:
                 life.model.unset_dead_letters(group)
+    client.close()
     return ", ".join(f"{part.kind} {part.name}" for part in parts)
 
 
