@@ -173,7 +173,7 @@ async def remove_broker(life: Life, random: Random) -> str:
 async def skip_days(life: Life, random: Random) -> str:
     """Let more or less than the default retention pass."""
     days = random.choice((6, 8, 8, 8, 8, 30))
-    life.cluster.reactor.epoch_ms += days * DAY_MS
+    life.cluster.reactor.skipped_ms += days * DAY_MS
     life.model.believe_clocks()
     return f"{days} days"
 
