@@ -13,7 +13,7 @@ from partitions.clients.tools.errors import NotFound
 COLUMNS = {"kind": "KIND", "name": "NAME", "outcome": "OUTCOME"}
 
 
-@click.command(epilog="Example: quorate queue delete thumbnails --dry-run")
+@click.command(epilog="Example: quorate queue delete thumbnails")
 @click.argument("name", shell_complete=complete_topics)
 @click.option(
     "--topic",
