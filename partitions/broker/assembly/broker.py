@@ -407,6 +407,7 @@ class Broker:
         reactor, live, image, control = self.engine.reactor, self.live, self._image, self.control
         group_settings = coordinator_settings(live, image)
         coordinators = BrokerCoordinators(
+            node_id=control.node_id,
             reactor=reactor,
             rpc=self.rpc,
             live=live,

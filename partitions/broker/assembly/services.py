@@ -307,6 +307,7 @@ class BrokerCoordinators:
     def __init__(
         self,
         *,
+        node_id: int,
         reactor: Reactor,
         rpc: Rpc,
         live: LiveSettings,
@@ -335,6 +336,7 @@ class BrokerCoordinators:
         self.markers.serve(rpc)
         wanted = TransactionSettings(live.integer("transactional.id.expiration.ms"))
         self.transactions = TransactionCoordinators(
+            node_id,
             reactor,
             image,
             lambda: wanted,

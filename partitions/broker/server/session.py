@@ -128,7 +128,7 @@ class KafkaSession:
         "_bare",
         "_buffered",
         "_connected_us",
-        "_in_use_us",
+        "_is_in_use",
         "_consuming",
         "_counters",
         "_delayed",
@@ -224,7 +224,7 @@ class KafkaSession:
         self._requests = self._received_bytes = self._sent_bytes = 0
         self.connection_id = connection_id
         self._connected_us = services.reactor.now_us()
-        self._in_use_us = -1
+        self._is_in_use = False
         self.peer = peer
         self.address = peer.rpartition(":")[0]
         self._meter = ConnectionMeter(services.client_traffic, self.address)
@@ -566,9 +566,9 @@ class KafkaSession:
         now_us, meter = self._services.reactor.now_us(), self._meter
         self._last_request_us = now_us
         if api.key == _PRODUCE:
-            self.has_produced, self._in_use_us = True, now_us
+            self.has_produced = self._is_in_use = True
         elif api.key in (_METADATA, _FIND_COORDINATOR):
-            self._in_use_us = now_us
+            self._is_in_use = True
         speed = self._speed
         # A small write says little about the client's speed, and other small requests say nothing.
         best = BEST if size > CONTENDED_READ_BYTES else PROVEN if api.overlaps else 0
@@ -594,7 +594,7 @@ class KafkaSession:
             self._on_fault,
             usage,
             self._connected_us,
-            self._in_use_us,
+            self._is_in_use,
         )
         self._requests += 1
         counters = self._counters.of(api.key)

@@ -407,13 +407,12 @@ class FakeServices(BrokerServices):
         self.quotas = ClientQuotas()
         live = LiveSettings({"log.dirs": "/data/1"}, self.node_id, self.image)
         shared = {"reactor": self.reactor, "rpc": self.rpc, "live": live, "image": self.image}
-        shared |= {"controller": self, "partitions": self}
+        shared |= {"controller": self, "partitions": self, "node_id": self.node_id}
         coordinators = BrokerCoordinators(
             **shared, catch_up=self.catching_up.append, group_settings=lambda: self.group_settings
         )
         super().__init__(
             **shared,
-            node_id=self.node_id,
             cluster_id=self.cluster_id,
             catch_up=self.catch_up,
             configs=self,

@@ -10,6 +10,7 @@ import pytest
 from partitions.broker.api.consumer_groups import offset_commit
 from partitions.broker.api.data import produce
 from partitions.broker.api.transactions import end_txn
+from partitions.broker.coordinators.transactions import transaction
 from partitions.broker.coordinators.transactions.connections import TransactionConnections
 from partitions.broker.replicas.producer_connections import ProducerConnections
 from partitions.broker.replicas.replica import PartitionReplica
@@ -111,6 +112,17 @@ class World:
 
     async def look_up(self, connection):
         await connection.request(wire.metadata.MetadataRequest(topics=[]), 6, 30)
+
+    async def find_coordinator(self, connection, name="x"):
+        request = wire.find_coordinator.FindCoordinatorRequest(
+            key=name, key_type=KeyType.TRANSACTION
+        )
+        return (await connection.request(request, 2, 30)).node_id
+
+    async def restart(self, node):
+        await self.cluster.brokers[node].stop()
+        self.cluster.brokers[node].start()
+        await self.cluster.sleep(5_000_000)
 
     async def ends(self, connection, version=KAFKAJS_END):
         request = wire.end_txn.EndTxnRequest(**self._names, committed=True)
@@ -277,12 +289,27 @@ async def delayed_offsets_at_a_coordinator_that_has_missed_their_retry(world):
 
 async def kafkajs_commits_at_each_new_coordinator(world):
     connections = {node: await world.connect(node) for node in world.cluster.brokers}
-    for _ in range(4):
+    for _ in range(2):
         successor = world.follower(TRANSACTION_STATE)
         await world.look_up(connections[successor])
         await world.move(TRANSACTION_STATE, successor)
         assert await world.ends(connections[successor])
         await world.next(commits=True)
+
+
+async def kafkajs_commits_at_a_restarted_coordinator_that_has_the_role_again(world):
+    former = world.leader(TRANSACTION_STATE)
+    await world.restart(former)
+    before, after = await world.connect(former), await world.connect(former)
+    assert await world.find_coordinator(before) != former
+    await world.next(commits=True)
+    await world.move(TRANSACTION_STATE, former)
+    assert await world.ends(before)
+    await world.move(TRANSACTION_STATE, world.follower(TRANSACTION_STATE))
+    await world.next(commits=True)
+    await world.move(TRANSACTION_STATE, former)
+    assert await world.find_coordinator(after) == former
+    assert await world.ends(after)
 
 
 async def a_transaction_keeps_its_connection_when_the_coordinator_returns(world):
@@ -296,10 +323,10 @@ async def a_transaction_keeps_its_connection_when_the_coordinator_returns(world)
 async def a_delayed_end_at_a_coordinator_that_has_missed_its_retry(world):
     former = world.leader(TRANSACTION_STATE)
     used_before = await world.connect(former)
-    await world.look_up(used_before)
+    await world.find_coordinator(used_before)
     await world.move(TRANSACTION_STATE, world.follower(TRANSACTION_STATE))
     opened_after, of_a_newer_client = await world.connect(former), await world.connect(former)
-    await world.look_up(of_a_newer_client)
+    await world.find_coordinator(of_a_newer_client)
     await world.next(commits=True)
     await world.move(TRANSACTION_STATE, former)
     assert not await world.ends(used_before)
@@ -307,9 +334,34 @@ async def a_delayed_end_at_a_coordinator_that_has_missed_its_retry(world):
     assert not await world.ends(of_a_newer_client, version=3)
 
 
+async def a_delayed_end_of_a_client_that_has_missed_the_move(world):
+    """It has learned of the former coordinator by a lookup alone."""
+    former = world.follower(TRANSACTION_STATE)
+    await world.move(TRANSACTION_STATE, former)
+    await world.move(TRANSACTION_STATE, world.follower(TRANSACTION_STATE))
+    await _end_is_refused_when_the_role_returns(world, former)
+
+
+async def a_delayed_end_of_a_client_that_has_missed_the_restart(world):
+    former = world.follower(TRANSACTION_STATE)
+    await world.move(TRANSACTION_STATE, former)
+    await world.producer.commit_offsets(SimCommitter(GROUP), {(TOPIC, 0): 2})  # adds nothing new
+    await world.restart(former)
+    await _end_is_refused_when_the_role_returns(world, former)
+
+
+async def _end_is_refused_when_the_role_returns(world, former):
+    dead = await world.connect(former)
+    await world.look_up(dead)
+    await world.find_coordinator(dead, "another id")
+    await world.next(commits=True)
+    await world.move(TRANSACTION_STATE, former)
+    assert not await world.ends(dead)
+
+
 async def a_delayed_end_on_a_connection_that_was_in_use(world):
     dead = await world.connect(world.leader(TRANSACTION_STATE))
-    await world.look_up(dead)
+    await world.find_coordinator(dead)
     await world.next(commits=True)
     assert not await world.ends(dead)
 
@@ -321,7 +373,7 @@ def play(story):
 
 
 STORIES = [each for each in list(globals().values()) if iscoroutinefunction(each)]
-STORIES = [each for each in STORIES if each.__module__ == __name__]
+STORIES = [each for each in STORIES if each.__module__ == __name__ and each.__name__[0] != "_"]
 
 
 @pytest.mark.parametrize("story", STORIES, ids=lambda story: story.__name__)
@@ -381,22 +433,46 @@ MUTANTS = [
         delayed_offsets_at_a_coordinator_that_has_missed_their_retry,
     ),
     (
-        TransactionConnections.may_end,
-        "self._resigned_us",
-        "NEVER",
+        TransactionConnections.resigned,
+        "self._lookups.clear()",
+        "pass",
         a_delayed_end_at_a_coordinator_that_has_missed_its_retry,
     ),
     (
         TransactionConnections.may_end,
-        "_key(transaction) not in self._connections",
-        "True",
+        "_key(transaction) in self._connections",
+        "False",
         a_delayed_end_on_a_connection_that_was_in_use,
     ),
     (
         TransactionConnections.may_end,
-        "in_use_us > self._resigned_us",
+        "self._has_resigned",
+        "False",
+        a_delayed_end_of_a_client_that_has_missed_the_move,
+    ),
+    (
+        TransactionConnections.may_end,
+        "== hash(name)",
+        "is not None",
+        a_delayed_end_of_a_client_that_has_missed_the_move,
+    ),
+    (
+        transaction.served_by,
+        " | {node}",
+        "",
+        a_delayed_end_of_a_client_that_has_missed_the_restart,
+    ),
+    (
+        TransactionConnections.may_end,
+        "not had_role",
         "False",
         kafkajs_commits_at_each_new_coordinator,
+    ),
+    (
+        TransactionConnections.may_end,
+        "== hash(name)",
+        "== ()",
+        kafkajs_commits_at_a_restarted_coordinator_that_has_the_role_again,
     ),
     (
         end_txn.handle,

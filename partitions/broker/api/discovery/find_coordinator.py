@@ -135,6 +135,8 @@ def _found(
             ErrorCode.COORDINATOR_NOT_AVAILABLE,
             f"{coordinators.topic}-{partition} has no leader that clients can reach; try again",
         )
+    if kind == TRANSACTION:
+        services.transactions.looked_up(partition, name, context.connection_id, node.node)
     return schema.Coordinator(
         key=name,
         node_id=node.node,

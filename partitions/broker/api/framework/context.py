@@ -38,8 +38,8 @@ class RequestContext(NamedTuple):
     """The client's counters, to which a handler adds the bytes of each topic."""
     connected_us: int = 0
     """The monotonic time at which the connection was accepted."""
-    in_use_us: int = -1
-    """When the connection last brought a Produce, Metadata or FindCoordinator request, or -1."""
+    is_in_use: bool = False
+    """Whether the connection has brought a Produce, Metadata or FindCoordinator request."""
 
 
 def guarded[**P](context: RequestContext, callback: Callable[P, None]) -> Callable[P, None]:

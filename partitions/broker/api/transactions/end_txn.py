@@ -13,7 +13,6 @@ from partitions.broker.api.framework.gather import Gather
 from partitions.broker.api.transactions.errors import OPEN, shown
 from partitions.broker.api.transactions.services import TransactionServices
 from partitions.broker.coordinators.runtime.open_changes import Producer
-from partitions.broker.coordinators.transactions.connections import NEVER
 from partitions.broker.coordinators.transactions.coordinator import MARKERS_US, STALE_CONNECTION
 from partitions.broker.coordinators.transactions.transaction import BUMPS_EPOCH
 from partitions.broker.replicas.producer_connections import RequestConnection
@@ -45,11 +44,11 @@ def handle(
     gather: Gather[_Response] = Gather()
     producer = Producer(request.producer_id, request.producer_epoch)
     connection = RequestConnection(context.connection_id, context.connected_us)
-    in_use_us = context.in_use_us if context.api_version < REPEATED_VERSION else NEVER
+    is_in_use = context.is_in_use and context.api_version < REPEATED_VERSION
 
     async def end() -> None:
         decide = partial(
-            coordinator.end, name, producer, request.committed, version, connection, in_use_us
+            coordinator.end, name, producer, request.committed, version, connection, is_in_use
         )
         error, (body.producer_id, body.producer_epoch) = await Call[tuple[ErrorCode, Producer]](
             lambda done: decide(lambda error, successor: done((error, successor)))

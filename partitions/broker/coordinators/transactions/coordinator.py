@@ -190,7 +190,7 @@ class TransactionCoordinator(PartitionCoordinator):
             yield
 
     def _drop(self) -> None:
-        self._connections.resigned(self._reactor.now_us())
+        self._connections.resigned()
         self._timers.clear()
         self._marker_timers.clear()
 
@@ -444,6 +444,7 @@ class TransactionCoordinator(PartitionCoordinator):
             self._answer(error.code, lambda error: done(error, NO_PRODUCER))
             self._queues.release(name)
             return
+        value = transaction.served_by(current, value, self._connections.node)
         producer = Producer(value.producer_id, value.epoch)
         if value.next_producer_id != NONE:
             producer = Producer(value.next_producer_id, 0)
@@ -523,13 +524,13 @@ class TransactionCoordinator(PartitionCoordinator):
         commits: bool,
         version: int,
         connection: RequestConnection,
-        in_use_us: int,
+        is_in_use: bool,
         done: OnProducer,
     ) -> None:
         """Handle EndTxn: commit or abort the transaction. `done` is called when the decision is
         committed, before the markers are written. That also holds for a repeated request.
 
-        `connection` and `in_use_us` are for `TransactionConnections.may_end`.
+        `connection` and `is_in_use` are for `TransactionConnections.may_end`.
         """
         decided = self.get(name)
         if decided is not None and decided.is_ending and decided.commits is commits:
@@ -546,7 +547,7 @@ class TransactionCoordinator(PartitionCoordinator):
                 return transaction.end(current, producer, commits, version, fresh_id, now_ms)
 
             ongoing = self._ongoing(name, producer) if version < BUMPS_EPOCH else None
-            if ongoing and not self._connections.may_end(ongoing, connection, in_use_us):
+            if ongoing and not self._connections.may_end(name, ongoing, connection, is_in_use):
                 done(STALE_CONNECTION, NO_PRODUCER)
             elif current is None or version < BUMPS_EPOCH:
                 self._change(name, current, partial(change, NONE), done)

@@ -39,6 +39,7 @@ class TransactionCoordinators(Coordinators[TransactionCoordinator]):
 
     def __init__(
         self,
+        node: int,
         reactor: Reactor,
         image: Callable[[], MetadataImage],
         settings: Callable[[], TransactionSettings],
@@ -55,7 +56,9 @@ class TransactionCoordinators(Coordinators[TransactionCoordinator]):
         self._allocate = allocate
         self._unheard = unheard
         self._timed_out = 0
-        self._connections = defaultdict[int, TransactionConnections](TransactionConnections)
+        self._connections = defaultdict[int, TransactionConnections](
+            lambda: TransactionConnections(node)
+        )
         """By partition."""
 
     @only_reads
@@ -65,6 +68,10 @@ class TransactionCoordinators(Coordinators[TransactionCoordinator]):
         if not name:
             raise KafkaError(ErrorCode.INVALID_REQUEST, "transactional_id is empty")
         return super().find(name)
+
+    def looked_up(self, partition: int, name: str, connection_id: int, coordinator: int) -> None:
+        """Note which coordinator a client was told for its transactional id."""
+        self._connections[partition].looked_up(name, connection_id, coordinator)
 
     def _make(self, replica: Replica) -> TransactionCoordinator:
         return TransactionCoordinator(

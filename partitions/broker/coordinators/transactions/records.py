@@ -18,6 +18,7 @@ _OVERHEAD_BYTES = 100
 _PARTITION_BYTES = 8
 """A partition takes at most this many bytes in a transaction's record, not counting its topic's
 name."""
+_COORDINATOR_BYTES = 8
 
 
 class TransactionKey(NamedTuple):
@@ -33,6 +34,7 @@ def size_of(change: StateChange) -> int:
         topics = {topic for topic, _ in change.value.partitions}
         size += len("".join(topics).encode())
         size += _PARTITION_BYTES * (len(topics) + len(change.value.partitions))
+        size += _COORDINATOR_BYTES * len(change.value.coordinators)
     return size
 
 
@@ -62,6 +64,7 @@ def encode_value(value: Transaction | None) -> bytes | None:
         next_producer_id=value.next_producer_id,
         client_version=value.version,
         last_epoch=value.last_epoch,
+        coordinators=sorted(value.coordinators) or None,
     )
     return encode_data(record, _WRITTEN)
 
@@ -99,4 +102,5 @@ def _decode_value(data: bytes) -> Transaction:
         value.next_producer_id,
         value.client_version,
         value.last_epoch,
+        frozenset(value.coordinators or ()),
     )

@@ -20,6 +20,8 @@ NONE = -1
 BUMPS_EPOCH = 2
 """From this transaction version on (KIP-890), the end of every transaction raises the producer's
 epoch."""
+COORDINATORS_MAX = 16
+"""A producer epoch that has had more coordinators counts as one whose coordinators are unknown."""
 
 
 class TransactionStatus(IntEnum):
@@ -61,6 +63,12 @@ class Transaction(NamedTuple):
     last_epoch: int = NONE
     """The epoch in the InitProducerId request that led to the current one, or -1. It is stored so
     that even the next coordinator recognizes a retry of that request."""
+    coordinators: frozenset[int] = frozenset()
+    """The brokers that have served this producer epoch, and so may hold a delayed EndTxn of it
+    (`connections`). Empty if they are unknown, as in the records of releases before 0.14.0."""
+
+    def may_have_had_coordinator(self, node: int) -> bool:
+        return not self.coordinators or node in self.coordinators
 
     @property
     def is_ending(self) -> bool:
@@ -203,6 +211,18 @@ def add_partitions(
     return known._replace(partitions=known.partitions | partitions, updated_ms=now_ms)
 
 
+def served_by(known: Transaction | None, changed: Transaction, node: int) -> Transaction:
+    """Return `changed` with `node` among its coordinators, if a request has begun an epoch or added
+    partitions. `known` is the state before that request."""
+    if changed.status is TransactionStatus.EMPTY and changed is not known:
+        return changed._replace(coordinators=frozenset([node]))
+    if changed.status is not TransactionStatus.ONGOING or changed.may_have_had_coordinator(node):
+        return changed
+    if len(changed.coordinators) >= COORDINATORS_MAX:
+        return changed._replace(coordinators=frozenset())
+    return changed._replace(coordinators=changed.coordinators | {node})
+
+
 def check_partitions(
     known: Transaction | None, producer: Producer, partitions: frozenset[TopicPartition]
 ) -> None:
@@ -279,7 +299,9 @@ def _with_next_epoch(known: Transaction, version: int, fresh_id: int) -> Transac
     if version < BUMPS_EPOCH:
         return known
     next_id = fresh_id if needs_producer_id(known) else NONE
-    return known._replace(epoch=known.epoch + 1, next_producer_id=next_id, last_epoch=NONE)
+    return known._replace(
+        epoch=known.epoch + 1, next_producer_id=next_id, last_epoch=NONE, coordinators=frozenset()
+    )
 
 
 def fence(known: Transaction, now_ms: int) -> Transaction:

@@ -15,6 +15,7 @@ class TransactionValue(Message):
     next_producer_id: int = ...  # 1-1
     client_version: int = ...  # 1-1
     last_epoch: int = ...  # 1-1
+    coordinators: Sequence[int] | None = ...  # 1-1
 
 class TopicPartitions(Message):
     topic: str = ...

@@ -2,8 +2,16 @@
 
 import pytest
 
-from partitions.broker.coordinators.transactions.connections import TransactionConnections
-from partitions.broker.coordinators.transactions.transaction import TransactionStatus
+from partitions.broker.coordinators.transactions.connections import (
+    LOOKUPS_MAX,
+    TransactionConnections,
+)
+from partitions.broker.coordinators.transactions.transaction import (
+    COORDINATORS_MAX,
+    TransactionStatus,
+    served_by,
+)
+from partitions.broker.replicas.producer_connections import RequestConnection
 from partitions.protocol import wire
 from partitions.protocol.wire import ApiKey
 from tests.kits.broker.client import Client
@@ -89,6 +97,45 @@ def test_a_new_coordinator_trusts_no_connection_from_before_its_time():
 def test_with_an_epoch_for_each_transaction_any_connection_will_do():
     broker = Broker(OPEN)
     assert broker.ends(broker.older, version=5)
+
+
+def trusts_after_election(connections, coordinators, *, is_in_use=True):
+    connections.elected(1)
+    state = OPEN._replace(coordinators=frozenset(coordinators))
+    return connections.may_end(NAME, state, RequestConnection(0, 0), is_in_use)
+
+
+def test_ordinary_use_counts_only_at_a_broker_that_is_known_to_be_new():
+    assert trusts_after_election(TransactionConnections(1), [2])
+    assert not trusts_after_election(TransactionConnections(1), [2], is_in_use=False)
+    assert not trusts_after_election(TransactionConnections(1), [1, 2])
+    assert not trusts_after_election(TransactionConnections(1), [])
+
+
+@pytest.mark.parametrize(("answers", "is_trusted"), [([1], False), ([2, 1], False), ([1, 2], True)])
+def test_a_lookup_that_wrongly_names_this_broker_does_not_count(answers, is_trusted):
+    connections = TransactionConnections(1)
+    for coordinator in answers:
+        connections.looked_up(NAME, 0, coordinator)
+    assert trusts_after_election(connections, [1]) is is_trusted
+
+
+def test_the_oldest_lookup_is_forgotten():
+    connections = TransactionConnections(1)
+    for connection_id in range(LOOKUPS_MAX):
+        connections.looked_up(NAME, connection_id, 2)
+    assert trusts_after_election(connections, [1])
+    connections.looked_up(NAME, LOOKUPS_MAX, 2)
+    assert not trusts_after_election(connections, [1])
+
+
+def test_too_many_coordinators_are_unknown_until_the_next_epoch():
+    state = OPEN._replace(coordinators=frozenset([0]))
+    for node in range(1, 2 * COORDINATORS_MAX):
+        state = served_by(state, state, node)
+        assert state.coordinators == set(range(node + 1) if node < COORDINATORS_MAX else ())
+    fresh = state._replace(epoch=EPOCH + 1, status=TransactionStatus.EMPTY)
+    assert served_by(state, fresh, 7).coordinators == {7}
 
 
 def test_mutant_that_trusts_every_connection(monkeypatch):

@@ -192,6 +192,7 @@ TRANSACTIONS = st.builds(
     next_producer_id=st.integers(-1, 2**63 - 1),
     version=st.sampled_from([0, 2]),
     last_epoch=st.integers(-1, LAST_EPOCH),
+    coordinators=st.frozensets(st.integers(0, 2**31 - 1), max_size=16),
 )
 
 
