@@ -54,6 +54,7 @@ def test_an_exception_in_a_part_leaves_the_later_parts_running(monkeypatch, caps
 
     monkeypatch.setattr(interop, "is_installed", lambda *_: False)
     monkeypatch.setattr(interop, "call_and_test", broken)
+    monkeypatch.setattr(interop.reader, "run", lambda _: [])
     monkeypatch.setattr(interop.pythons, "run", lambda _: [("later", [Result(PASSED, "")])])
     assert interop.compare(Namespace(only="", verbose=False), []) == 1
     out, err = capsys.readouterr()

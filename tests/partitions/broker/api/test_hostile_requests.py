@@ -37,7 +37,7 @@ ALLOCATED_BYTES_MAX = 32 * 1024
 NULL = -1
 REFUSED_TWICE = {1, 2, 19, 20, 21, 32, 33, 37, 43, 44, 45, 48, 49, 55, 57, 61, 78, 79, 21006}
 """APIs to which the same item twice is an error: each would be waited for, written or looked up."""
-ASKED_ONCE = {30, 31, 21008}
+ASKED_ONCE = {30, 31, 21008, 21095}
 """APIs that pass such an item on once: their clients make lists with repetitions."""
 
 
