@@ -83,31 +83,35 @@ class Hold(NamedTuple):
     def explained(self, topic: str, *, names_group: bool = True) -> str:
         """Return the reason, and the command that ends the hold."""
         group = self.group if names_group else "(hidden)"
-        name, word = shell_word(topic), shell_word(self.group) if names_group else "GROUP"
+        argument = self.group if names_group else "GROUP"
         match self.reason:
             case HoldReason.QUEUE:
                 return (
                     f"share group {group} has not finished its messages; start its workers, or "
-                    f"give them up with `quorate group delete-offsets {word} --topic {name}`"
+                    f"give them up with `quorate group delete-offsets {shell_word(argument)} "
+                    f"--topic {shell_word(topic)}`"
                 )
             case HoldReason.DEAD_LETTERS:
                 return (
                     f"share group {group} cannot write its dead letters; `quorate queue list` says "
                     f"why. If a disk is full, free space, or give up messages with `quorate topic "
-                    f"alter {name} --config retention.ms=DURATION`"
+                    f"alter {shell_word(topic)} --config retention.ms=DURATION`"
                 )
             case HoldReason.COORDINATOR:
                 return (
                     f"a coordinator of share group {group} does not say what it has finished; "
                     "start the brokers that are down, or give up its messages with `quorate config "
-                    f"unset --group {word} errors.deadletterqueue.topic.name`"
+                    f"unset --group {shell_word(argument)} errors.deadletterqueue.topic.name`"
                 )
             case HoldReason.DELAYED:
-                return f"records wait for their delivery; `quorate delay list {name}` shows them"
+                return (
+                    "records wait for their delivery; "
+                    f"`quorate delay list {shell_word(topic)}` shows them"
+                )
             case HoldReason.FILLING:
                 return (
                     "it is being filled by a restore or a mirror; finish the restore, run "
-                    f"`quorate mirror promote`, or `quorate topic delete {name}`"
+                    f"`quorate mirror promote`, or `quorate topic delete {shell_word(topic)}`"
                 )
             case HoldReason.CONTROLLER:
                 return (
