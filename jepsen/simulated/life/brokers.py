@@ -83,8 +83,11 @@ def _start_with(life: Life, broker: SimBroker, lines: Settings) -> None:
 
 
 async def _start(life: Life, broker: SimBroker, lines: Settings) -> None:
+    was_down = broker.node in life.files
     async with life.changing():
         _start_with(life, broker, lines)
+    if was_down:
+        life.model.lose_calls()
     life.model.defaults.agree(list(life.files.values()))
     life.model.believe_clocks()
     life.model.disturb()
@@ -191,6 +194,7 @@ async def stop_broker(life: Life, random: Random) -> str:
         await _stop(life, broker, random)
     life.trouble = Trouble.STOPPED_BROKER
     life.model.may_lack_coordinator = LONE_COORDINATORS.items() <= broker.settings.items()
+    life.model.lose_calls()
     life.model.disturb()
     return f"broker {broker.node}"
 

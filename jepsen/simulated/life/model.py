@@ -14,6 +14,8 @@ from jepsen.simulated.life.limits import BrokerDefaults, ModelledLimits, Setting
 
 GRACE_MS: Final = 1500
 """Brokers that are left alone for this long have deleted what is due."""
+CALL_TIMEOUT_MS: Final = 5000
+"""A leader waits this long for a coordinator that was down when it asked. It is no setting."""
 CURRENT_MS: Final = 1000
 """A younger timestamp counts as the record's arrival."""
 BACKFILL_MS: Final = 60_000
@@ -117,6 +119,7 @@ class RetentionModel:
         self._keeps_jobs = first_file.get("group.share.keep.unfinished.records") != "false"
         self._now = now
         self._calm_since_ms = 0
+        self._calls_end_ms = 0
 
     # --- what has happened
 
@@ -170,6 +173,10 @@ class RetentionModel:
     def disturb(self) -> None:
         """Note that leaders may have moved, so that their work begins anew."""
         self._calm_since_ms = self._now().uptime_ms
+
+    def lose_calls(self) -> None:
+        """Note that until now, leaders may have asked a broker that was down about their queues."""
+        self._calls_end_ms = self._now().uptime_ms + CALL_TIMEOUT_MS
 
     def _readers(self, group: str) -> list[TopicReader]:
         return [topic.readers[group] for topic in self.topics.values() if group in topic.readers]
@@ -249,7 +256,7 @@ class RetentionModel:
         Whole segments go, oldest first. So a record waits for those that may share its segment.
         """
         queues = self.queues(topic)
-        if queues and self.may_lack_coordinator:
+        if queues and (self.may_lack_coordinator or self._now().uptime_ms < self._calls_end_ms):
             return 0
         slowest_ms = self._now().wall_ms + min(0, self.clock_error_ms)
         expired_until_ms = slowest_ms - self.limits(topic).age_ms

@@ -9,7 +9,15 @@ import pytest
 
 from jepsen.simulated import SimulationPlan, run_seed
 from jepsen.simulated.life import limits, model
-from jepsen.simulated.life.model import RecordFate
+from jepsen.simulated.life.model import (
+    CALL_TIMEOUT_MS,
+    GRACE_MS,
+    ModelledRecord,
+    ModelledTopic,
+    Now,
+    RecordFate,
+    RetentionModel,
+)
 from jepsen.simulated.life.state import CHECKED
 from jepsen.simulated.life.steps import STEPS
 
@@ -30,6 +38,33 @@ def test_the_cluster_agrees_with_the_model(seeds: range) -> None:
         assert outcome.verdict.valid, (outcome.plan.command(), outcome.verdict.anomalies)
         checked.update(outcome.verdict.figures[CHECKED])
     assert checked[RecordFate.MUST_EXIST.value] and checked[RecordFate.MUST_BE_GONE.value]
+
+
+@pytest.mark.parametrize(
+    ("is_queue", "own", "waits_ms"),
+    [
+        (True, {}, CALL_TIMEOUT_MS),
+        (True, {"retention.ms": "1000"}, 0),
+        (True, {"retention.bytes": "100"}, 0),
+        (False, {}, 0),
+    ],
+)
+def test_a_lost_call_delays_only_what_needs_a_coordinator(
+    is_queue: bool, own: dict[str, str], waits_ms: int
+) -> None:
+    uptime_ms = 0
+    rules = RetentionModel(lambda: Now(8 * limits.DAY_MS + uptime_ms, uptime_ms), {})
+    records = [ModelledRecord(offset, b"", b"job", 400, 0, 0, 0) for offset in range(2)]
+    settings = {"segment.ms": "400", "segment.bytes": "100", **own}
+    topic = rules.topics["jobs"] = ModelledTopic("jobs", settings, [records])
+    if is_queue:
+        rules.create_queue("jobs")
+        topic.readers["jobs"].finished.add(b"job")
+    rules.lose_calls()
+    for uptime_ms in range(0, 2 * CALL_TIMEOUT_MS, 100):
+        rules.apply_rules()
+        is_overdue = rules.fate(topic, records[0]) is RecordFate.MUST_BE_GONE
+        assert is_overdue == (uptime_ms > waits_ms + GRACE_MS)
 
 
 def test_every_step_is_drawn() -> None:
