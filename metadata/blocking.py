@@ -18,7 +18,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager
 from functools import partial, wraps
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Concatenate, Final, Unpack, cast
+from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, TypeVar, Unpack, cast
 
 from metadata.store.arguments import wait_s, wrong_type
 from metadata.store.errors import LeaseLost
@@ -66,7 +66,11 @@ def connect(*addresses: str, **options: Unpack[ConnectOptions]) -> Store:
     return Store(lambda: client.connect(*addresses, **options))
 
 
-class Held[T]:
+T_co = TypeVar("T_co", covariant=True)
+"""Not in brackets: there, `it` would make type checkers infer an invariant parameter."""
+
+
+class Held(Generic[T_co]):  # noqa: UP046
     """The lease, lock or leadership that a `with` block holds.
 
     The wrapped object is `it`, whose attributes are available here too.
@@ -74,7 +78,7 @@ class Held[T]:
     A thread cannot be cancelled when its lease is lost, so call `check` before critical operations.
     """
 
-    it: T
+    it: T_co
 
     if TYPE_CHECKING:  # What `__getattr__` finds, by the type of `it`.
 
