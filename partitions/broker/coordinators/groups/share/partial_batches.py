@@ -18,7 +18,7 @@ from partitions.protocol.records.record import read_varint
 from raftlog.thresholds import threshold
 from raftlog.types import Buffer
 
-CUT_BYTES_MIN: Final = threshold(4096, tiny=(1,))
+CUT_BYTES_MIN = threshold(4096, tiny=(1,))
 """A smaller batch is always sent whole."""
 DECODED_BYTES_MAX: Final = 8 * 1024 * 1024
 """So is one that decompresses to more than this, because decoding blocks the event loop."""
