@@ -42,6 +42,7 @@ NOT_DRAWN = {
         "confluent.value.subject.name.strategy"
     ),
     "it has no effect": "unclean.leader.election.enable",
+    "only a copy sets it, to tell a queue's retention from a default": "retention.inherited.ms",
     "a restore of remote segments needs a cluster that has ended": (
         "remote.log.restore.from remote.log.restore.into remote.log.restore.offsets"
     ),
