@@ -209,6 +209,11 @@ MEANINGS: dict[ErrorCode, Meaning] = {
         "producer writes to a topic that a restore or a mirror is filling.",
         "The message says which; see [differences.md](differences.md).",
     ),
+    ErrorCode.UNKNOWN_PRODUCER_ID: Meaning(
+        "A transactional batch has the sequence numbers of an ended transaction, or its "
+        "transaction may have got a delayed batch of an aborted one.",
+        "Abort, and repeat the transaction. KafkaJS needs a new producer.",
+    ),
     ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER: Meaning(
         "A batch of an idempotent producer does not follow its previous one, which was "
         "refused or lost.",
