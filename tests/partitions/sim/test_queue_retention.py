@@ -15,7 +15,7 @@ from partitions.broker.coordinators.groups.share.state_coordinators import Share
 from partitions.clients.kafka import ClientError, TopicPartition, configs, offsets, queues, topics
 from partitions.clients.kafka.groups import descriptions, resets
 from partitions.clients.kafka.groups.descriptions import GroupProtocol
-from partitions.clients.kafka.groups.share_consumer import REJECT, ShareConsumer
+from partitions.clients.kafka.groups.share_consumer import ACCEPT, REJECT, ShareConsumer
 from partitions.clients.tools.admin import retention
 from partitions.protocol.errors import ErrorCode, KafkaError
 from partitions.protocol.health_causes import HealthCause
@@ -133,6 +133,26 @@ def test_unfinished_messages_stay_until_the_group_is_deleted(group, is_old, monk
     assert queue.start_after(0) == 7
     assert queue.delete_group() is None
     assert queue.start_after(0) == 10
+
+
+@pytest.mark.parametrize(("unfinished", "start"), [({2}, 10), ({2, 4}, 4), ({2, 7}, 7)], ids=str)
+def test_a_deleted_message_holds_back_no_finished_ones(unfinished, start, monkeypatch):
+    """No worker comes after the trim, so the group's stored start offset stays at 2."""
+    queue = Queue(monkeypatch)
+
+    async def work():
+        consumer = ShareConsumer(queue.client, "jobs", "member", "jobs", lambda error: None)
+        messages = []
+        while len(messages) < 10:
+            messages += await consumer.fetch(10, 1)
+        for message in messages:
+            if message.record.offset not in unfinished:
+                assert await consumer.acknowledge(message, ACCEPT) is None
+        await consumer.close()
+
+    queue.cluster.run(work())
+    queue.cluster.run(queue.client.delete_records("jobs", 0, 4))
+    assert queue.start_after(8) == start
 
 
 @pytest.mark.parametrize(("mutant", "start"), [(None, 0), ("expire-unfinished-messages", 10)])

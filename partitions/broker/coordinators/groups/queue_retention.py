@@ -126,5 +126,8 @@ class QueueRetention:
         except KafkaError as error:
             silent[group] = error
             return Hold(HoldReason.COORDINATOR, 0, group)
-        start = 0 if stored is None else max(0, stored.surviving(replica.histories).state.start)
+        start = replica.log_start_offset
+        if stored is not None:
+            # The stored start may be a deleted message, until a worker comes again.
+            start = stored.surviving(replica.histories).state.first_open(start)
         return Hold(HoldReason.DEAD_LETTERS if key in stuck else HoldReason.QUEUE, start, group)

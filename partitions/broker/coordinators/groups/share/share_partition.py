@@ -159,6 +159,14 @@ class DurableState(NamedTuple):
         done = [each for each in self.batches if each.state.is_done and each.first < offset]
         return max(0, offset - self.start) - sum(min(x.last + 1, offset) - x.first for x in done)
 
+    def first_open(self, offset: int) -> int:
+        """Return the first offset from `offset` on that the group has not finished."""
+        offset = max(offset, self.start)
+        for each in self.batches:
+            if each.state.is_done and each.first <= offset <= each.last:
+                offset = each.last + 1
+        return offset
+
 
 class Acknowledgement(NamedTuple):
     """A member's acknowledgement of the offsets from `first` to `last`.

@@ -1,6 +1,7 @@
 """A share partition as it would be without ranges: a state for each record. It checks the real one
 after every step of a random history."""
 
+from itertools import count
 from random import Random
 from typing import NamedTuple
 
@@ -227,6 +228,8 @@ class History:
             start = self.random.randint(self.log_start, self.log_end)
             missed = sum(not self.expected(n).state.is_done for n in range(self.log_start, start))
             assert self.partition.durable().open_before(start) == missed
+            first = next(n for n in count(start) if not self.expected(n).state.is_done)
+            assert self.partition.durable().first_open(start) == first
             assert self.partition.trim(start) == missed
             self.log_start = start
 
