@@ -4,6 +4,9 @@ pytest imports this in every project of an environment with quorate, so it impor
 packages until a test asks for the fixture.
 """
 
+# Older releases of pytest evaluate the annotations of fixtures, whose types load later.
+from __future__ import annotations
+
 from collections.abc import Iterator
 from importlib import import_module
 from typing import TYPE_CHECKING

@@ -1,5 +1,8 @@
 """The fixtures `kafka` and `kafka_broker`."""
 
+# Older releases of pytest evaluate the annotations of fixtures, whose types load later.
+from __future__ import annotations
+
 from collections.abc import Iterator
 from contextlib import nullcontext
 from typing import TYPE_CHECKING, cast

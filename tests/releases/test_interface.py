@@ -1,12 +1,15 @@
 """What the manual of the last release shows still works, except the changelog's removals."""
 
 import ast
+import inspect
 import json
 import re
 from copy import deepcopy
+from importlib import import_module
 
 import click
 import pytest
+from _pytest.fixtures import FixtureFunctionDefinition
 
 import raftlog
 from tests.releases import INTERFACE, RELEASES, ROOT, interface, json_fields, removals
@@ -161,3 +164,12 @@ def test_guides_and_examples_import_only_public_names() -> None:
     }
     assert imported
     assert sorted(imported - public) == []
+
+
+@pytest.mark.parametrize("plugin", ["partitions.pytest_plugin.fixtures", "jepsen.pytest_plugin"])
+def test_older_releases_of_pytest_can_read_the_signatures_of_fixtures(plugin):
+    members = vars(import_module(plugin)).values()
+    fixtures = [each for each in members if isinstance(each, FixtureFunctionDefinition)]
+    assert fixtures
+    for fixture in fixtures:
+        assert inspect.signature(fixture).return_annotation.startswith("Iterator[")
