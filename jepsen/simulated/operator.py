@@ -647,8 +647,13 @@ class _Operators:
                     topic_partition.topic, topic_partition.partition, self._batch(1)
                 )
         if self._image.topic(DELAY_TOPIC) is not None and (names := self._own()):
+            # The delay topic may have grown with an earlier target.
+            counts = Counter(at.topic for at in _partitions(self._image))
+            target = max(names, key=counts.__getitem__)
+            if counts[target] < counts[DELAY_TOPIC]:
+                await topics.grow(client, target, counts[DELAY_TOPIC])
             await configs.alter(
-                client, configs.ConfigOwnerType.TOPIC, {DELAY_TOPIC: {DELAY_TARGET: names[0]}}
+                client, configs.ConfigOwnerType.TOPIC, {DELAY_TOPIC: {DELAY_TARGET: target}}
             )
             due_us = cluster.reactor.now_us() + TIDY_US
             while (state := await delays.describe(client, DELAY_TOPIC, 0)).overdue:
