@@ -30,7 +30,9 @@ FRAMEWORKS = {"quixstreams": "quixstreams", "faststream": "faststream[cli,conflu
 LOWEST_TESTS = (
     *("tests/partitions/clients/tools/tables", "tests/partitions/clients/registry/formats"),
     *("tests/cli/servers/registry", "tests/cli/servers/console/test_sign_on.py"),
-    *("-m", "not live and not soak", "-k", "not pandas"),  # pandas and polars are no dependencies.
+    # pandas and polars are no dependencies. The oracle of Avro needs today's fastavro: the oldest
+    # one reads a union by its first promotable branch, even if another has the written type.
+    *("-m", "not live and not soak", "-k", "not pandas and not test_avro_oracle"),
 )
 PROJECT = {
     "pytest.ini": "[pytest]\nkafka_apply = topics.toml\n",
