@@ -100,13 +100,15 @@ def list_clients(
 async def _selected(client: Client, topic: str | None, user: str | None) -> ClientListing:
     from partitions.clients.tools.admin import clients
     from partitions.clients.tools.admin.topic_partitions import why_unlisted
+    from partitions.clients.tools.security.typed_acls import stored_user
 
     found = await clients.collect(client)
     rows = found.rows if topic is None else clients.of_topic(found.rows, topic)
     if topic is not None and not rows and not (await client.metadata([topic])).topics[0].partitions:
         raise await why_unlisted(client, topic)
     if user is not None:
-        rows = [row for row in rows if row["user"] in (user, user.removeprefix("User:"))]
+        name = stored_user(user, {row["user"] or "" for row in rows})
+        rows = [row for row in rows if row["user"] == name]
     return found._replace(rows=rows)
 
 

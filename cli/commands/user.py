@@ -85,9 +85,9 @@ def create(
     target: Target,
 ) -> None:
     """Create a user who authenticates with a password."""
-    from partitions.clients.tools.security.typed_acls import typed_name
+    from partitions.clients.tools.security.typed_acls import typed_user
 
-    name = typed_name(name, "user")
+    name = typed_user(name)
     if name in _credentials(target):
         raise AlreadyExists(f"user {name!r} already exists: {hint('quorate user passwd', name)}")
     password = _password(generate)
@@ -108,7 +108,7 @@ def passwd(name: str, generate: bool, output: str, target: Target) -> None:
 
     Clients that are authenticated with the old one are disconnected after a moment.
     """
-    found = _existing(target, name)
+    name, found = _existing(target, name)
     password = _password(generate)
     wanted = {title: max(count, ITERATIONS_USUAL) for title, count in found.items()}
     _set(target, name, wanted, password)
@@ -128,7 +128,7 @@ def delete(name: str, dry_run: bool, output: str, target: Target) -> None:
     from partitions.clients.tools.admin.connecting import run
     from partitions.clients.tools.security.users import remove
 
-    mechanisms = _existing(target, name)
+    name, mechanisms = _existing(target, name)
     if not dry_run:
         run(target, remove, name, mechanisms)
     emit_record(output, {"user": name, "outcome": "would be deleted" if dry_run else "deleted"})
@@ -157,11 +157,14 @@ def _credentials(target: Target) -> dict[str, dict[str, int]]:
     return run(target, credentials)
 
 
-def _existing(target: Target, name: str) -> dict[str, int]:
-    found = _credentials(target).get(name)
-    if found is None:
+def _existing(target: Target, text: str) -> tuple[str, dict[str, int]]:
+    from partitions.clients.tools.security.typed_acls import stored_user
+
+    known = _credentials(target)
+    name = stored_user(text, known)
+    if name not in known:
         raise NotFound(f"there is no user {name!r}; `quorate user list` lists them")
-    return found
+    return name, known[name]
 
 
 def _set(target: Target, name: str, wanted: dict[str, int], password: str) -> None:

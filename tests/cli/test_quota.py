@@ -52,6 +52,11 @@ def test_what_is_no_limit(name: str, text: str) -> None:
         (["--user", "", "producer_byte_rate=1"], "--user is empty"),
         (["--user", "a", "producer_byte=1"], "Did you mean producer_byte_rate"),
         (["--user", "a"], "QUOTA=LIMIT"),
+        (["--user", "*", "producer_byte_rate=1"], "--user-default limits all"),
+        (["--user", "User:*", "producer_byte_rate=1"], "--user-default limits all"),
+        (["--user", "everybody", "producer_byte_rate=1"], "--user-default limits all"),
+        (["--client-id", "*", "producer_byte_rate=1"], "--client-id-default limits all"),
+        (["--user", "Group:sales", "producer_byte_rate=1"], "is a group"),
     ],
 )
 def test_wrong_arguments(quorate: Runner, arguments: list[str], reason: str) -> None:

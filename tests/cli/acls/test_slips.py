@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from partitions.clients.tools.security import quotas, users
 from tests.cli.acls.kit import SimSite, acl
 
 
@@ -26,6 +27,27 @@ def test_a_misspelled_acl_is_deleted_without_the_correct_one(site):
     assert rows(site, "acl delete alice --consume 'orders '", "name") == ["orders"]
     site.add([acl("WRITE group:g")])
     assert rows(site, "acl delete alice --operation write --group g", "name") == ["g"]
+
+
+def test_a_quota_is_for_whom_it_seems_to_be_and_a_stored_one_keeps_its_name(site):
+    slip, limit = quotas.QuotaOwner("User:alice", None, None), "producer_byte_rate"
+    site.run(quotas.alter(site.client, slip, {limit: 1.0}, validate_only=False))
+    assert rows(site, f"quota set --user User:alice {limit}=2", "user") == ["alice"]
+    listing = "quota list --user User:alice"
+    assert rows(site, listing, "user", "text") == ["User:alice 1B/s", "alice 2B/s"]
+    for name in ("User:alice", "alice"):
+        assert rows(site, f"quota delete --user User:alice {limit}", "user") == [name]
+    assert rows(site, "quota list") == []
+
+
+def test_a_new_user_is_whom_acls_mean_and_a_stored_one_keeps_its_name(site):
+    site.run(users.set_password(site.client, "User:old", {"SCRAM-SHA-256": 4096}, "word"))
+    site.admin("user create User:new --generate --iterations 4096")
+    for name in ("'*'", "everybody", "Group:sales"):
+        assert "one user" in site.command(f"user create {name} --generate").err
+    assert rows(site, "user list", "user") == ["User:old", "new"]
+    site.admin("user delete User:old", "user delete User:new")
+    assert rows(site, "user list") == []
 
 
 def test_each_resource_gets_the_operations_that_it_has(site):

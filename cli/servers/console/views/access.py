@@ -21,7 +21,7 @@ from metadata.cluster.scram_credentials import ITERATIONS_USUAL, ScramMechanism
 from partitions.clients.tools.errors import Denied
 from partitions.clients.tools.security import acls, quotas, users
 from partitions.clients.tools.security.collector import ignored_groups
-from partitions.clients.tools.security.typed_acls import EVERYBODY, typed_acl
+from partitions.clients.tools.security.typed_acls import EVERYBODY, typed_acl, typed_user
 from partitions.clients.tools.words import counted
 
 DEFAULT: Final = "(default)"
@@ -56,7 +56,7 @@ async def list_users(visit: Visit) -> Data:
 @routes.action("/users")
 async def create_user(visit: Visit) -> Done:
     """Create a user with credentials for both SCRAM mechanisms."""
-    name = forms.new_name(visit, "name", "user")
+    name = typed_user(forms.new_name(visit, "name", "user"))
     password = forms.required(visit, "password", "a password")
     if name in await users.credentials(visit.client):
         raise ViewRefused(f"User {name} already exists.", 409)
@@ -181,7 +181,8 @@ def _entity(visit: Visit) -> quotas.QuotaOwner:
     names = [visit.text(kind) for kind in quotas.KINDS]
     if not any(names):
         raise ViewRefused(f"Give a user, a client id or an address, or {DEFAULT} for one.", 400)
-    return quotas.QuotaOwner(*["" if name == DEFAULT else name or None for name in names])
+    typed = quotas.QuotaOwner(*["" if name == DEFAULT else name or None for name in names])
+    return quotas.typed_owner(typed, f"the name {DEFAULT}")
 
 
 @routes.action("/quotas")

@@ -88,6 +88,24 @@ def shown(name: str, value: float) -> str:
     return f"{value:.15g}{prefix}{unit}"
 
 
+def typed_owner(typed: QuotaOwner, default: str) -> QuotaOwner:
+    """Return the owner whom a person means, or raise Invalid if a quota for it would limit nobody.
+    `default` says how to ask for a default quota, with `{}` for the entity type."""
+    from partitions.clients.tools.security.typed_acls import EVERYBODY, typed_principal, typed_user
+
+    for kind, name in zip(KINDS.values(), typed, strict=True):
+        if not name:
+            continue
+        if name != name.strip() or not name.isprintable():
+            raise Invalid(f"{name[:80]!r} has a space around it or an invisible character")
+        if name == "*" or (kind == "user" and typed_principal(name) == EVERYBODY):
+            raise Invalid(
+                f"quotas have no wildcard: {default.format(kind)} limits all that have no quota of "
+                "their own"
+            )
+    return typed._replace(user=typed.user and typed_user(typed.user))
+
+
 async def describe(client: Client, entity: QuotaOwner) -> list[QuotaRow]:
     """Return a row for each quota whose entity matches the fields of `entity` that are not None."""
     from partitions.clients.kafka import ANY
@@ -132,10 +150,6 @@ async def alter(
     from partitions.clients.kafka import CONTROLLER
     from partitions.protocol import wire
 
-    if any(value is not None for value in changes.values()):
-        for name in filter(None, entity):
-            if name != name.strip() or not name.isprintable():
-                raise Invalid(f"{name[:80]!r} has a space around it or an invisible character")
     entry = wire.alter_client_quotas.RequestEntryData(
         entity=[
             wire.alter_client_quotas.EntityData(entity_type=kind, entity_name=name or None)

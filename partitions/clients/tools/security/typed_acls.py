@@ -1,10 +1,11 @@
-"""Builds an ACL from what a person has typed, for `quorate acl` and the console.
+"""Reads the principals and ACLs that a person has typed, for the commands and the console.
 
 Brokers store any text, as Kafka's do. An ACL that denies, but can match nothing, would look like a
 protection. So a slip either gives the ACL that was meant, or an error.
 """
 
 import re
+from collections.abc import Container
 from typing import Final
 
 from metadata.cluster.acls import (
@@ -80,6 +81,26 @@ def typed_principal(text: str) -> str:
     if _SUBJECT.fullmatch(name):  # Brokers write a certificate's subject without these spaces.
         name = _SPACE_IN_SUBJECT.sub(",", name)
     return USER_PREFIX + name
+
+
+def typed_user(text: str) -> str:
+    """Return the name of the one user whom a principal means. Raise Invalid for a group, and for
+    everybody."""
+    principal = typed_principal(text)
+    if principal == EVERYBODY:
+        raise Invalid(f"{text.strip()!r} means all users in ACLs: give the name of one user")
+    if principal.startswith(GROUP_PREFIX):
+        raise Invalid(
+            f"{principal[:80]!r} is a group: give the name of one user. If that is a user's name, "
+            f"put {USER_PREFIX} before it"
+        )
+    return principal.removeprefix(USER_PREFIX)
+
+
+def stored_user(text: str, stored: Container[str]) -> str:
+    """Return the user whom `text` means. A name that is stored just so comes first, because Kafka's
+    tools store any text."""
+    return text if text in stored else typed_user(text)
 
 
 def typed_name(text: str, of: str) -> str:

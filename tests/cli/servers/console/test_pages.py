@@ -627,6 +627,17 @@ async def test_a_quota_of_a_user_called_default_is_not_the_default(tab):
     assert [row["user"] for row in (await tab.data("/quotas"))["quotas"]["rows"]] == [""]
 
 
+async def test_forms_read_a_user_as_acls_do(tab):
+    quota = {"quota": "producer_byte_rate", "limit": "1MB/s"}
+    await done(tab, "/quotas", user="User:alice", **quota)
+    await done(tab, "/users", name="User:alice", password="hers")
+    for everybody in ("*", "everybody"):
+        assert "(default)" in await refused(tab, "/quotas", user=everybody, **quota)
+        assert "all users" in await refused(tab, "/users", name=everybody, password="theirs")
+    for page in ("quotas", "users"):
+        assert [row["user"] for row in (await tab.data(f"/{page}"))[page]["rows"]] == ["alice"]
+
+
 async def test_a_queue_with_hidden_settings_is_not_called_missing(secure):
     await topics.create(secure.client, "jobs", 1, 1)
     await allow(secure.client, "alice", AclOperation.DESCRIBE, AclResourceType.TOPIC, "jobs")
