@@ -128,20 +128,45 @@ def secret_file(data: bytes) -> Iterator[str]:
     On a system that has no paths for descriptors, this falls back to a temporary file that only
     this user can read.
     """
-    if kernel.has_proc() and (descriptor := _memory_file()) >= 0:
-        with open(descriptor, "wb") as file:
-            file.write(data)
-            file.flush()
-            yield f"/proc/self/fd/{descriptor}"
-        return
+    with _in_memory(data) as path:
+        if path is not None:
+            yield path
+            return
     with _filled_pipe(data) as descriptor:
         if os.path.exists(f"/dev/fd/{descriptor}"):
             yield f"/dev/fd/{descriptor}"
+            return
+    with regular_file(data) as path:
+        yield path
+
+
+@contextmanager
+def regular_file(data: bytes) -> Iterator[str]:
+    """Yield the path of a file with `data`: in memory if possible, or else a temporary one.
+
+    Unlike `secret_file`, it is never a pipe, on which a library that keeps the GIL would wait
+    forever.
+    """
+    with _in_memory(data) as path:
+        if path is not None:
+            yield path
             return
     with tempfile.NamedTemporaryFile() as temporary:
         temporary.write(data)
         temporary.flush()
         yield temporary.name
+
+
+@contextmanager
+def _in_memory(data: bytes) -> Iterator[str | None]:
+    """Yield the path of a file in memory with `data`, or None if the system has no such files."""
+    if not kernel.has_proc() or (descriptor := _memory_file()) < 0:
+        yield None
+        return
+    with open(descriptor, "wb") as file:
+        file.write(data)
+        file.flush()
+        yield f"/proc/self/fd/{descriptor}"
 
 
 def _memory_file() -> int:

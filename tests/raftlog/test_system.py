@@ -162,6 +162,11 @@ def test_a_secret_is_in_no_directory(way, size):
     assert system.open_descriptors() <= before
 
 
+def test_a_regular_file_needs_no_thread_to_be_read(way):
+    with system.regular_file(b"x" * (1 << 20)) as path:
+        assert Path(path).is_file() and Path(path).read_bytes() == b"x" * (1 << 20)
+
+
 def test_a_secret_can_be_read_twice_on_linux(monkeypatch):
     """OpenSSL reads a certificate, and then its key."""
     monkeypatch.delattr(os, "memfd_create", raising=False)

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, Final
 
-from raftlog.system import secret_file
+from raftlog.system import regular_file
 
 _PEM, _LOCATION = "ssl.ca.pem", "ssl.ca.location"
 _CERTIFICATE: Final = re.compile(r"-----BEGIN CERTIFICATE-----([^-]+)-----END CERTIFICATE-----")
@@ -30,5 +30,5 @@ def with_trusted_issuers(settings: dict[str, Any]) -> Iterator[dict[str, Any]]:
         yield settings
         return
     block = b"-----BEGIN TRUSTED CERTIFICATE-----\n%b-----END TRUSTED CERTIFICATE-----\n"
-    with secret_file(b"".join(block % base64.encodebytes(each) for each in marked)) as path:
+    with regular_file(b"".join(block % base64.encodebytes(each) for each in marked)) as path:
         yield {name: value for name, value in settings.items() if name != _PEM} | {_LOCATION: path}

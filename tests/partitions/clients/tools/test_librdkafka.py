@@ -4,11 +4,13 @@ import base64
 import json
 import socket
 from collections.abc import Mapping
+from pathlib import Path
 from threading import Event
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
+import trustme
 from confluent_kafka import KafkaError
 
 from cli.commands.produce import Tally, send_all
@@ -20,7 +22,9 @@ from partitions.clients.tools.admin.topic_partitions import Positions, TopicAndP
 from partitions.clients.tools.errors import Failed
 from partitions.clients.tools.librdkafka import clients
 from partitions.clients.tools.librdkafka.clients import told
+from partitions.clients.tools.librdkafka.trust import with_trusted_issuers
 from partitions.protocol.errors import ErrorCode
+from raftlog.system import kernel
 from tests.kits.cli.mock_cluster import BROKERS, PARTITIONS, MockCluster
 from tests.kits.cli.runner import Runner
 
@@ -276,3 +280,10 @@ def test_a_consumer_that_never_closes_does_not_hold_up_the_command(monkeypatch, 
     clients.close(SimpleNamespace(close=lambda: may_end.wait(60)))
     may_end.set()
     assert "the consumer has not closed" in capsys.readouterr().err
+
+
+def test_certificates_are_not_passed_in_a_pipe_on_a_mac(monkeypatch):
+    """librdkafka reads them with the GIL held, so no thread could fill the pipe."""
+    monkeypatch.setattr(kernel, "read", lambda path: "")
+    with with_trusted_issuers({"ssl.ca.pem": trustme.CA().cert_pem.bytes().decode()}) as settings:
+        assert Path(settings["ssl.ca.location"]).is_file()
