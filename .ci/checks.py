@@ -26,6 +26,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections import deque
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
@@ -63,6 +64,8 @@ BUILD = [sys.executable, "packaging/compiler/build.py"]
 ENVIRONMENTS = [sys.executable, "-m", "tests.installation.environments"]
 TOTALS = re.compile(r"\d+ (passed|failed|skipped|errors?)\b.* in [\d.]+s")
 """pytest's last line. Clients that tests have left may still log after it."""
+LAST_LINES = 12
+"""The summary repeats this many of a failed step: a build server may show only the end."""
 
 Steps = dict[str, list[str]]
 
@@ -206,6 +209,7 @@ class Outcome:
     processor_s: float
     """User and system time of the step, with that of the processes whose end it has awaited."""
     note: str
+    last_lines: str = ""
 
 
 class Interrupted(Exception):
@@ -265,6 +269,7 @@ class Run:
         started = time.monotonic()
         results = results_of(self._level, name, self._only)
         totals = ""
+        last = deque[str](maxlen=LAST_LINES)
         try:
             if name in INSTALLATIONS and results.exists():
                 return Outcome(name, True, 0, 0, "passed in an earlier run")
@@ -272,6 +277,7 @@ class Run:
                 assert process.stdout is not None
                 for line in process.stdout:
                     lines.put(line)
+                    last.append(line)
                     totals = line.strip() if TOTALS.search(line) else totals
                 processor_s = self._wait(process)
         finally:
@@ -282,7 +288,7 @@ class Run:
             results.touch()
         if self._may_be_empty and process.returncode == NO_TESTS:
             return Outcome(name, True, seconds, processor_s, "no test was selected")
-        return Outcome(name, process.returncode == 0, seconds, processor_s, note)
+        return Outcome(name, process.returncode == 0, seconds, processor_s, note, "".join(last))
 
     def _wait(self, process: subprocess.Popen[str]) -> float:
         """Wait for the end of a step, and return its processor time, which `Popen.wait` drops."""
@@ -324,6 +330,9 @@ def summarize(
 ) -> bool:
     """Print the table; True when all passed. `counts` has the number of tests of each level."""
     level = options.level
+    for outcome in outcomes:
+        if not outcome.passed:
+            print(f"\n=== the end of {outcome.name}, which failed\n{outcome.last_lines}", end="")
     print(f"\n=== summary of `make {level}`")
     print(f"  {'step':11} {'result':7} {'elapsed':>9} {'processor':>9}")
     for outcome in outcomes:

@@ -82,7 +82,8 @@ def test_two_steps_run_at_once_and_are_shown_one_after_the_other(checks, tmp_pat
     steps = [{"one": python(MEET, a, b), "two": python(MEET, b, a)}, {"live": python(FAIL)}]
     done = checks(steps)
     shown = [line for line in done.stdout.splitlines() if line.startswith(("a ", "b ", "no "))]
-    assert shown == ["a begins", "a has met b", "b begins", "b has met a", "no good"], done
+    assert shown == ["a begins", "a has met b", "b begins", "b has met a", *["no good"] * 2], done
+    assert "=== the end of live, which failed\nno good\n\n=== summary" in done.stdout
     assert done.returncode == 1
     assert "FAILED: live, after " in done.stdout
     one = checks(steps, "two")
