@@ -19,11 +19,12 @@ from cli.shared_options import (
 )
 from cli.terminal.output import echo, emit_json, emit_rows, note
 from partitions.clients.tools import destination
-from partitions.clients.tools.errors import Differs, Failed, Invalid, TimedOut
+from partitions.clients.tools.errors import Invalid
 
 if TYPE_CHECKING:
-    from cli.copying.mirrors import Document, Pair
+    from cli.copying.mirrors import Pair
     from cli.copying.store import StoreAccess
+    from partitions.clients.copy.copier import CopyCycle
     from raftlog.addresses import Address
 
 COLUMNS = {
@@ -160,17 +161,22 @@ def run(
             bytes_per_second=rate,
             allows_unprotected=allow_unprotected,
             metrics=metrics,
-            on_cycle=emit_json if output == "json" else partial(_show_changes, []),
+            on_cycle=partial(_show_cycle, output, []),
             on_notice=lambda text: note(f"quorate: {text}"),
         )
     )
 
 
-def _show_changes(shown: list[str], done: Document) -> None:
-    line = f"mirroring {done['topics']} topic(s) and {done['groups']} group(s)"
-    if [line] != shown:
+def _show_cycle(output: str, shown: list[str], done: CopyCycle) -> None:
+    from cli.copying import documents
+
+    document = documents.of_mirror_cycle(done)
+    line = f"mirroring {document['topics']} topic(s) and {document['groups']} group(s)"
+    if output == "json":
+        emit_json(document)
+    elif [line] != shown:
         shown[:] = [line]
-        echo(f"{done['time']}  {line}")
+        echo(f"{document['time']}  {line}")
 
 
 @mirror.command(epilog="Example: quorate mirror status --from kafka1:9092")
@@ -185,20 +191,17 @@ def status(output: str, pair: Pair) -> None:
     `quorate mirror promote --dry-run` to check that the clusters are equal.
     """
     from cli.copying import mirrors, running
+    from partitions.clients.copy.comparison import CopyVerdict
+    from partitions.clients.tools.outcomes import require_whole
     from partitions.clients.tools.security.collector import warn_of_ignored_groups
 
-    found, differences = running.run(partial(mirrors.compare, pair))
+    found = running.run(partial(mirrors.compare, pair))
     emit_rows(output, [each._asdict() for each in found.partitions], COLUMNS)
     _tell(found.comparison.notices, output)
+    differences = found.comparison.texts(CopyVerdict.DIFFERENT)  # They come before mere lag.
     _tell(list(dict.fromkeys(differences + found.comparison.differences)), output)
     warn_of_ignored_groups(pair.target)
-    if stopped := {each.topic for each in found.partitions if each.reason}:
-        raise Failed(
-            f"{len(stopped)} topic(s) are stopped",
-            "delete a stopped topic in this cluster to mirror it again from the start",
-        )
-    if differences:
-        raise Differs("this cluster differs from its source", "is `quorate mirror run` running?")
+    require_whole(found.findings())
 
 
 def _tell(sentences: Sequence[str], output: str, *, shows_all: bool = False) -> None:
@@ -254,6 +257,7 @@ def promote(
     4 if the source is still in use or differs after --wait. In these cases nothing is opened.
     """
     from cli.copying import mirrors, running
+    from partitions.clients.tools.outcomes import require_whole
     from partitions.clients.tools.security.collector import warn_of_ignored_groups
 
     if pair.source is None and not force:
@@ -283,26 +287,5 @@ def promote(
     _tell(done.obstacles, output)
     _tell(done.left_behind, output)
     warn_of_ignored_groups(pair.target)
-    if not done.obstacles:
-        if done.left_behind:
-            state = "are open for producers" if done.is_open else "can be opened"
-            raise Differs(
-                f"the mirrored topics {state}, but what is named above stays in the source",
-                "do not clear the source out yet",
-            )
-        return
-    if done.is_open:
-        raise Differs("the topics are open for producers, but may lack what is named above")
-    if done.is_split:
-        raise Failed(
-            "a delay topic and its target belong together, and nothing was opened",
-            "choose both or neither with --topic and --exclude",
-        )
-    if dry_run or done.is_stopped:
-        raise Failed(
-            "the copy is not equal to its source, and nothing was opened for producers",
-            "--force opens it",
-        )
-    raise TimedOut(
-        f"the copy is not final after {wait_s:g} s, and nothing was opened for producers"
-    )
+    state = "are open for producers" if done.is_open else "can be opened"
+    require_whole(done.findings(dry_run=dry_run), state=state, wait_s=wait_s)

@@ -1,50 +1,34 @@
-"""Implements the operations of `quorate backup`. Each returns the data that the command also prints
-as JSON."""
+"""Runs the operations of `quorate backup` on trio, and returns their results."""
 
 import dataclasses
 import os
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, Final
-
-import msgspec
-from msgspec.structs import replace
+from typing import Final
 
 from cli.copying import running
 from cli.copying.objects import BackupLocation, open_objects
 from cli.copying.scratch import ScratchFile
 from cli.copying.store import BrokersStore, StoreAccess
-from metadata.input.dates import iso
 from partitions.clients.copy.backup import history, layout, pruning, verification
+from partitions.clients.copy.backup.cycle_result import BackupResult
 from partitions.clients.copy.backup.decisions import DecisionLog
 from partitions.clients.copy.backup.encryption import Passphrase
-from partitions.clients.copy.backup.files import STORE, USERS
 from partitions.clients.copy.backup.layout import RecoveryPoint
-from partitions.clients.copy.backup.loss_warnings import offsets_of
 from partitions.clients.copy.backup.packed import BLOCK_ITEMS, batched
 from partitions.clients.copy.backup.planned_points import RestoreSelection
 from partitions.clients.copy.backup.repository import Repository
 from partitions.clients.copy.backup.restore import BackupRestore, RestoreOptions
+from partitions.clients.copy.backup.restore_result import RestoreResult
+from partitions.clients.copy.backup.summaries import PointSummary, TopicSummary
 from partitions.clients.copy.backup.target import BackupTarget
 from partitions.clients.copy.backup.writer import BackupWriter, cluster_id_of
 from partitions.clients.copy.cluster.source import ClusterSource
-from partitions.clients.copy.comparison import CopyComparison
 from partitions.clients.copy.copier import CopyCycle
-from partitions.clients.copy.findings import (
-    CopyFinding,
-    Cure,
-    FindingKind,
-    difference,
-    notice,
-    some_of,
-)
 from partitions.clients.copy.model import (
     BackupDamaged,
     CopyError,
-    CopyFault,
-    OffsetSpan,
-    SourceTopic,
     TopicSelection,
 )
 from partitions.clients.copy.phases import Phase
@@ -56,7 +40,6 @@ from partitions.clients.tools.target import Target
 from partitions.protocol.errors import KafkaError
 from raftlog.system.memory import trim_heap
 
-Document = dict[str, Any]
 PATIENCE_S: Final = 5.0
 """A cycle of `--follow` waits at most this long for open transactions."""
 
@@ -71,10 +54,6 @@ def _repository(location: BackupLocation, *, creates: bool = False) -> Repositor
     return Repository(
         open_objects(location, creates=creates), TrioSockets(running.CLIENT_ID), ScratchFile
     )
-
-
-def _faults(faults: list[CopyFault]) -> list[Document]:
-    return [msgspec.to_builtins(each) | {"message": str(each)} for each in faults]
 
 
 # --- create
@@ -94,94 +73,42 @@ class Backup:
     bytes_per_second: int | None = None
 
 
-class _Writer:
-    def __init__(self, backup: Backup, client: Client, lag_s: float | None = None) -> None:
-        """A follower, which has a `lag_s`, only waits for short transactions. It leaves what the
-        others hold back to a later cycle."""
-        self._waits = lag_s is None
-        patience_s = backup.cluster.patience_s if lag_s is None else min(lag_s / 12, PATIENCE_S)
-        self._selection = backup.selection
-        has_secret = backup.passphrase is not None
-        store = BrokersStore(
-            client, backup.store, with_users=has_secret, is_asked_for=not backup.selection.topics
-        )
-        self.target = BackupTarget(
-            _repository(backup.location, creates=True),
-            passphrase=passphrase_of(backup.passphrase),
-            store=store.snapshot,
-            is_full=backup.is_full,
-        )
-        self._source = ClusterSource(
-            client,
-            wanted=backup.selection,
-            users=has_secret,
-            patience_s=patience_s,
-            is_thorough=self._waits,
-        )
-        self.copier = BackupWriter(
-            self._source,
-            self.target,
-            cluster_id=partial(cluster_id_of, client),
-            network=client.network,
-            bytes_per_second=backup.bytes_per_second,
-        )
-
-    def document(self, done: CopyCycle, size: int) -> Document:
-        cycles, description = self.target.cycles, done.description
-        point = cycles.point if done.is_finished else None
-        damage, cycles.damage = cycles.damage, []
-        gaps, self.target.gaps = self.target.gaps, []
-        comparison = self.copier.compare(done) if point else CopyComparison([])
-        names = [
-            *[topic.name for topic in description.topics],
-            *description.left_out,
-            *description.unreadable,
-        ]
-        held_back = [f"{t.name}-{number}" for t in description.topics for number in t.watermarks]
-        notices = [f"an open transaction holds back the end of {some_of(held_back)}"] * (
-            bool(held_back) and not self._waits
-        )
-        return {
-            "time": None if point is None else iso(point.description.taken_ms),
-            "cluster_id": done.description.cluster_id,
-            **_contents(point),
-            "store_failed": self.target.store_failed,
-            "bytes": size,
-            "faults": _faults(done.faults),
-            "damage": damage,
-            "gaps": _faults(gaps),
-            "unauthorized": point.description.unauthorized if point else [],
-            "differences": [*comparison.differences, *self._selection.unmatched(names)],
-            "notices": [*done.notices, *[str(f) for f in done.faults if f.is_cured], *notices],
-            "held_back": [
-                {"topic": topic, "partition": number, "offset": end}
-                for (topic, number), end in sorted(self._source.held_back.items())
-            ],
-            "left_out": description.left_out,
-            "compared": comparison.counts(),
-        }
+def _writer(backup: Backup, client: Client, lag_s: float | None = None) -> BackupWriter:
+    """A follower, which has a `lag_s`, only waits for short transactions. It leaves what the others
+    hold back to a later cycle."""
+    patience_s = backup.cluster.patience_s if lag_s is None else min(lag_s / 12, PATIENCE_S)
+    has_secret = backup.passphrase is not None
+    store = BrokersStore(
+        client, backup.store, with_users=has_secret, is_asked_for=not backup.selection.topics
+    )
+    target = BackupTarget(
+        _repository(backup.location, creates=True),
+        passphrase=passphrase_of(backup.passphrase),
+        store=store.snapshot,
+        is_full=backup.is_full,
+    )
+    source = ClusterSource(
+        client,
+        wanted=backup.selection,
+        users=has_secret,
+        patience_s=patience_s,
+        is_thorough=lag_s is None,
+    )
+    return BackupWriter(
+        source,
+        target,
+        cluster_id=partial(cluster_id_of, client),
+        network=client.network,
+        bytes_per_second=backup.bytes_per_second,
+    )
 
 
-def _contents(point: RecoveryPoint | None) -> Document:
-    topics = [] if point is None else point.description.topics
-    return {
-        "topics": len(topics),
-        "partitions": sum([len(topic.partitions) for topic in topics]),
-        "offsets": sum(map(offsets_of, topics)),
-        "groups": 0 if point is None else len(point.description.groups),
-        "users": point is not None and USERS in point.files,
-        "store": point is not None and STORE in point.files,
-        "omitted": [] if point is None else point.description.omitted,
-    }
-
-
-async def create(backup: Backup) -> Document:
-    """Run one backup cycle, and return a summary of its recovery point."""
+async def create(backup: Backup) -> BackupResult:
+    """Run one backup cycle."""
     with running.client_of(backup.cluster) as client:
-        writer = _Writer(backup, client)
-        progress = running.tell_progress(writer.copier.sentence)
-        done = await running.beside(writer.copier.cycle(), progress)
-        return writer.document(done, writer.copier.progress.bytes)
+        writer = _writer(backup, client)
+        done = await running.beside(writer.cycle(), running.tell_progress(writer.sentence))
+        return writer.result(done, backup.selection, waits=True)
 
 
 async def follow(
@@ -189,7 +116,7 @@ async def follow(
     *,
     lag_s: float,
     metrics: Address | None,
-    on_point: Callable[[Document], None],
+    on_point: Callable[[BackupResult], None],
     on_trouble: Callable[[str], None],
 ) -> None:
     """Make recovery points until the process is stopped.
@@ -199,12 +126,11 @@ async def follow(
     """
     with running.client_of(long_running(backup.cluster, may_end=True)) as client:
         await client.brokers()  # a wrong address or password is no outage to wait for
-        writer = _Writer(backup, client, lag_s)
-        copier = writer.copier
+        copier = _writer(backup, client, lag_s)
 
         def on_cycle(done: CopyCycle | ClientError | CopyError) -> None:
             if isinstance(done, CopyCycle):
-                on_point(writer.document(done, done.bytes))
+                on_point(copier.result(done, backup.selection, waits=False))
             else:
                 on_trouble(f"no recovery point, trying again: {done}")
             trim_heap()  # Otherwise the process stays as large as in its busiest cycle.
@@ -227,15 +153,15 @@ async def follow(
 # --- list, verify, prune
 
 
-async def points(location: BackupLocation, limit: int) -> Iterable[Document]:
+async def points(location: BackupLocation, limit: int) -> Iterable[PointSummary]:
     """Return a summary of each of the newest `limit` recovery points, or of all if it is 0, oldest
     first."""
     repository, phase = _repository(location), Phase()
-    rows = repository.packed(Document)
-    new_rows: list[Document] = []
+    rows = repository.packed(PointSummary)
+    new_rows: list[PointSummary] = []
 
     def visit(key: str, point: RecoveryPoint | BackupDamaged) -> None:
-        new_rows.append(_point(key, point))
+        new_rows.append(PointSummary.of(key, point))
 
     async def read() -> None:
         keys = await history.point_keys(repository, limit)
@@ -249,26 +175,7 @@ async def points(location: BackupLocation, limit: int) -> Iterable[Document]:
     return rows
 
 
-def _point(key: str, point: RecoveryPoint | BackupDamaged) -> Document:
-    if isinstance(point, BackupDamaged):
-        cluster_id, contents = None, _contents(None)
-        state, problems = "damaged", [str(point)]
-    else:
-        cluster_id, contents = point.description.cluster_id, _contents(point)
-        problems = [*[str(f) for f in point.faults if not f.is_cured], *point.description.denied]
-        problems += point.description.unauthorized
-        problems += verification.held_back(point.description)
-        state = "faults" if problems else "ok"
-    return {
-        "time": iso(layout.time_of(key)),
-        "cluster_id": cluster_id,
-        **contents,
-        "state": state,
-        "problems": list(dict.fromkeys(problems)),
-    }
-
-
-async def topics(location: BackupLocation, on_damage: Callable[[str], None]) -> list[Document]:
+async def topics(location: BackupLocation, on_damage: Callable[[str], None]) -> list[TopicSummary]:
     """Return a summary of each topic in the newest recovery point, and of each deleted topic that
     can still be restored."""
     repository = _repository(location)
@@ -280,7 +187,7 @@ async def topics(location: BackupLocation, on_damage: Callable[[str], None]) -> 
     if newest is None:
         raise BackupDamaged("no recovery point can be read")
     oldest = (await DecisionLog(repository).read()).oldest_point
-    rows = [_topic(topic, newest) for topic in newest.description.topics]
+    rows = [TopicSummary.of(topic, newest) for topic in newest.description.topics]
     deleted = {each.id: each.last_point for each in newest.deleted if each.last_point >= oldest}
     left_out = {each.id for each in newest.deleted if each.is_left_out}
 
@@ -291,7 +198,7 @@ async def topics(location: BackupLocation, on_damage: Callable[[str], None]) -> 
         own = [topic for topic in point.description.topics if deleted.get(topic.id) == key]
         rows.extend(
             [
-                _topic(topic, point, is_deleted=True, is_left_out=topic.id in left_out)
+                TopicSummary.of(topic, point, is_deleted=True, is_left_out=topic.id in left_out)
                 for topic in own
             ]
         )
@@ -300,29 +207,13 @@ async def topics(location: BackupLocation, on_damage: Callable[[str], None]) -> 
     phase.begin(history.READING, len(last_points))
     work = history.each_point(repository, last_points, visit, phase)
     await running.beside(work, running.tell_progress(phase.sentence))
-    return sorted(rows, key=lambda row: (row["topic"], row["time"]))
+    return sorted(rows, key=lambda row: (row.topic, row.time))
 
 
-def _topic(
-    topic: SourceTopic, point: RecoveryPoint, *, is_deleted: bool = False, is_left_out: bool = False
-) -> Document:
-    problems = [str(f) for f in point.faults if f.topic == topic.name and not f.is_cured]
-    return {
-        "topic": topic.name,
-        "id": topic.id,
-        "partitions": len(topic.partitions),
-        "replication_factor": topic.replication_factor,
-        "offsets": offsets_of(topic),
-        "time": iso(point.description.taken_ms),
-        "deleted": is_deleted,
-        "left_out": is_left_out,
-        "problems": list(dict.fromkeys(problems)),
-    }
-
-
-async def verify(location: BackupLocation, passphrase: str | None, rate: int | None) -> Document:
-    """Read and check every object that the backup's recovery points need, and return the
-    findings."""
+async def verify(
+    location: BackupLocation, passphrase: str | None, rate: int | None
+) -> verification.Verified:
+    """Read and check every object that the backup's recovery points need."""
     sizes, phase = [0], Phase()
     work = verification.verify(
         _repository(location),
@@ -337,8 +228,7 @@ async def verify(location: BackupLocation, passphrase: str | None, rate: int | N
             return phase.sentence()
         return f"{phase.sentence()}; {sizes[0] / 1e6:,.1f} MB are verified"
 
-    found = await running.beside(work, running.tell_progress(sentence))
-    return found._asdict() | {"faults": _faults(found.faults)}
+    return await running.beside(work, running.tell_progress(sentence))
 
 
 async def prune(
@@ -348,7 +238,7 @@ async def prune(
     keep: int,
     dry_run: bool,
     drops_left_out: bool = False,
-) -> Document:
+) -> pruning.Pruned:
     """Remove old recovery points and the objects that only they need, and return a summary."""
     objects = open_objects(location)
     repository = Repository(objects, TrioSockets(running.CLIENT_ID), ScratchFile)
@@ -372,8 +262,7 @@ async def prune(
         found.notices.append(
             f"{reason} {found.bytes:,} bytes stay until a rule expires noncurrent versions"
         )
-    freed, noncurrent = (0, found.bytes) if is_versioned else (found.bytes, 0)
-    return found._asdict() | {"bytes": freed, "noncurrent_bytes": noncurrent, "dry_run": dry_run}
+    return found._replace(bytes=0, noncurrent_bytes=found.bytes) if is_versioned else found
 
 
 # --- restore
@@ -387,94 +276,23 @@ async def restore(
     options: RestoreOptions,
     store: StoreAccess,
     dry_run: bool,
-    cluster_options: Cure = (),
-    on_prepared: Callable[[], None] = lambda: None,
-) -> tuple[Document, list[CopyFinding]]:
-    """Restore a backup into a cluster, and return a summary and the findings. If the summary has
-    `faults`, records are missing, and the topics stay closed to producers.
-
-    `cluster_options` are added to the commands that the findings advise. `on_prepared` is called
-    before the first change of the cluster.
-    """
+    on_interrupted: Callable[[], None] = lambda: None,
+) -> RestoreResult:
+    """Restore a backup into a cluster. `on_interrupted` is called if an error ends the restore
+    after it has begun to change the cluster."""
     with running.client_of(cluster) as client:
         options = dataclasses.replace(
             options, credentials=_credentials(cluster), matching=_matching
         )
-        work = BackupRestore(_repository(location), client, choice, options)
-        await running.beside(work.prepare(), running.tell_progress(work.phase.sentence))
-        on_prepared()
-        snapshot, present = None if store.is_left_out else work.store, BrokersStore(client, store)
-        if snapshot is not None and not await present.is_needed_for(snapshot):
-            snapshot = None
-        writing = _write(work, present, snapshot, options, dry_run=dry_run)
-        faults = await running.beside(writing, running.tell_progress(work.copier.sentence))
-    description, is_cut = work.written, work.plan.is_cut
-    advised = [each.for_cluster(cluster_options) for each in work.findings]
-    findings = [difference(FindingKind.FAULT, each.topic, fault=str(each)) for each in faults]
-    findings += advised
-    readers: dict[str, set[str]] = {}
-    for group in description.groups:
-        for each in group.offsets:
-            readers.setdefault(each.topic_id, set()).add(group.name)
-    summary = {
-        "dry_run": dry_run,
-        "time": iso(
-            choice.time_ms if choice.time_ms is not None and is_cut else description.taken_ms
-        ),
-        "point": iso(description.taken_ms),
-        "cluster_id": description.cluster_id,
-        "topics": [
-            _restored(work, _reached(work, topic) if faults else topic)
-            | {"groups": sorted(readers.get(topic.id, ()))}
-            for topic in description.topics
-        ],
-        "groups": [group.name for group in description.groups],
-        "schemas": len({each.schema.id for each in work.additions.versions}),
-        "rules": len(description.acls),
-        "quotas": len(description.quotas),
-        "users": len({each.user for each in description.users}),
-        "store": snapshot is not None and not faults,
-        "compared": work.comparison.counts(),
-        "notices": [str(each) for each in advised if not each.is_difference],
-        "differences": [str(each) for each in advised if each.is_difference],
-        "faults": _faults(faults),
-        "findings": [each.to_json() for each in findings],
-    }
-    return summary, findings
-
-
-async def _write(
-    work: BackupRestore,
-    store: BrokersStore,
-    snapshot: bytes | None,
-    options: RestoreOptions,
-    *,
-    dry_run: bool,
-) -> list[CopyFault]:
-    """Carry out a prepared restore, with the key-value store's `snapshot`, and return its
-    faults."""
-
-    def differs(text: str) -> None:
-        work.target.differs(difference(FindingKind.STORE_DIFFERS, store=text))
-
-    if snapshot is not None:
-        if not work.is_opening:
-            work.phase.begin("checking the key-value store")
-            await store.check()
-            if not options.allows_unprotected:
-                await store.check_protection(snapshot, needs_login=work.store_needs_login)
-        when = iso(work.description.taken_ms)
-        work.reported.append(notice(FindingKind.STORE_RESTORED, time=when))
-    if dry_run:
-        await work.validate()
-        return []
-    if faults := await work.copy():
-        return faults
-    if snapshot is not None and not work.is_opening:
-        work.phase.begin(f"loading {len(snapshot) / 1e6:,.1f} MB into the key-value store")
-        await store.load(snapshot, differs)
-    await work.open(partial(store.enable_auth, snapshot, differs) if snapshot else None)
-    return []
+        present = None if store.is_left_out else BrokersStore(client, store)
+        work = BackupRestore(_repository(location), client, choice, options, present)
+        try:
+            progress = running.tell_progress(work.sentence)
+            return await running.beside(work.run(dry_run=dry_run), progress)
+        except Exception:
+            if work.is_writing:
+                on_interrupted()
+            raise
 
 
 def _credentials(cluster: Target) -> tuple[str, str] | None:
@@ -495,34 +313,3 @@ def _matching(pattern: str, names: Collection[str]) -> Collection[str]:
         return topic_patterns.matching(pattern, names)
     except KafkaError:
         return names
-
-
-def _reached(work: BackupRestore, topic: SourceTopic) -> SourceTopic:
-    """Return the topic with the offset ranges that an incomplete restore has actually written."""
-    positions = work.copier.positions
-    spans = [
-        span
-        and OffsetSpan(
-            span.start, positions[partition].offset if partition in positions else span.start
-        )
-        for partition, span in topic.spans()
-    ]
-    return replace(topic, partitions=spans)
-
-
-def _restored(work: BackupRestore, topic: SourceTopic) -> Document:
-    return {
-        "topic": topic.name,
-        "source": work.plan.sources[topic.id].topic.name,
-        "source_id": topic.id,
-        "partitions": len(topic.partitions),
-        "replication_factor": work.replicas[topic.name],
-        "offsets": offsets_of(topic),
-        "bytes": sum(
-            each.size
-            for partition, span in topic.spans()
-            for each in work.plan.ranges[partition].segments
-            if span and each.start < span.end
-        ),
-        "ranges": msgspec.to_builtins(topic.partitions),
-    }

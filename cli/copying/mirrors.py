@@ -3,14 +3,11 @@
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from typing import Any
 
-import msgspec
 import trio
 
 from cli.copying import running
 from cli.copying.store import BrokersStore, StoreAccess
-from metadata.input.dates import iso
 from partitions.clients.copy.comparison import CopyVerdict
 from partitions.clients.copy.copier import CopyCycle
 from partitions.clients.copy.mirror.following import REST_S, Mirror, NothingToMirror
@@ -22,8 +19,6 @@ from partitions.clients.kafka import Address, Client, ClientError, imports
 from partitions.clients.tools.admin.connecting import failure, long_running
 from partitions.clients.tools.errors import Failed
 from partitions.clients.tools.target import Target
-
-Document = dict[str, Any]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -73,7 +68,7 @@ async def follow(
     bytes_per_second: int | None,
     allows_unprotected: bool,
     metrics: Address | None,
-    on_cycle: Callable[[Document], None],
+    on_cycle: Callable[[CopyCycle], None],
     on_notice: Callable[[str], None],
 ) -> None:
     """Mirror until the process is stopped, or all topics are promoted."""
@@ -106,7 +101,7 @@ async def follow(
             """
             notices = [f"trying again: {done}"]
             if isinstance(done, CopyCycle):
-                on_cycle(_document(done))
+                on_cycle(done)
                 notices = [*_notices(done), *mirror.target.differences]
                 mirror.target.differences.clear()
             now_s = trio.current_time()
@@ -152,23 +147,11 @@ def _notices(done: CopyCycle) -> list[str]:
     return notices
 
 
-def _document(done: CopyCycle) -> Document:
-    return {
-        "time": iso(done.description.taken_ms),
-        "topics": len(done.description.topics),
-        "groups": len(done.description.groups),
-        "bytes": done.bytes,
-        "faults": [msgspec.to_builtins(each) | {"message": str(each)} for each in done.faults],
-        "purges": done.notices,
-    }
+async def compare(pair: Pair) -> MirrorStatus:
+    """Compare a mirror's target cluster with its source.
 
-
-async def compare(pair: Pair) -> tuple[MirrorStatus, list[str]]:
-    """Compare a mirror's target cluster with its source. Returns the status, and a message for each
-    difference other than lag.
-
-    If there are such differences, the clusters are compared again after a pause, because a running
-    mirror may be about to copy what is new.
+    If they differ by more than lag, the clusters are compared again after a pause, because a
+    running mirror may be about to copy what is new.
     """
     with pair.clients() as (source, target):
         phase = Phase()
@@ -180,8 +163,7 @@ async def compare(pair: Pair) -> tuple[MirrorStatus, list[str]]:
                 found = await status(target, source, pair.wanted, phase)
             return found
 
-        found = await running.beside(read(), running.tell_progress(phase.sentence))
-        return found, found.comparison.texts(CopyVerdict.DIFFERENT)
+        return await running.beside(read(), running.tell_progress(phase.sentence))
 
 
 async def promote(

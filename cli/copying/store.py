@@ -183,7 +183,7 @@ class BrokersStore:
         """Return False if the snapshot `data` is empty, and the cluster serves no store."""
         return not copying.is_empty(read_snapshot(data)) or bool(await self._addresses())
 
-    async def check(self) -> None:
+    async def check(self, data: bytes) -> None:
         """Raise Failed unless the cluster has a reachable key-value store into which a snapshot can
         be loaded."""
         await self._required(lambda store: store.leases())
@@ -214,7 +214,7 @@ class BrokersStore:
 
         await self._required(work)
 
-    async def enable_auth(self, data: bytes, differs: Callable[[str], None]) -> None:
+    async def finish(self, data: bytes, differs: Callable[[str], None]) -> None:
         """Turn on authentication in the cluster's key-value store, if it was on in the backup's
         snapshot `data`. Raises Failed."""
         saved = read_snapshot(data)

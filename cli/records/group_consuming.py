@@ -12,11 +12,14 @@ from cli.terminal.interrupts import Interrupts
 from cli.terminal.progress import ReachabilityReporter
 from metadata.input.partition_names import some_of
 from metadata.input.text import hint
+from partitions.clients.copy.findings import CopyOutcome, FindingKind, finding
 from partitions.clients.tools.admin.connecting import run
 from partitions.clients.tools.admin.open_transactions import held_back_failure, read_ends
-from partitions.clients.tools.errors import Differs, Failed
+from partitions.clients.tools.errors import Failed
 from partitions.clients.tools.librdkafka import clients, renewing
 from partitions.clients.tools.librdkafka.logins import FailedLogins
+from partitions.clients.tools.outcomes import failure_of
+from partitions.clients.tools.reading.records import stalled
 from partitions.clients.tools.target import Target
 from raftlog.addresses import Address
 
@@ -63,10 +66,8 @@ def consume_group(
                 raise held_back_failure(ends)
             if reader.overtaken:
                 names = some_of(f"{topic}-{number}" for topic, number in reader.overtaken)
-                raise Differs(
-                    f"records are missing, because they were deleted during the read of {names}",
-                    "read faster, or raise the topic's retention",
-                )
+                kind = FindingKind.READ_OVERTAKEN
+                raise failure_of([finding(CopyOutcome.READ_OVERTAKEN, kind, where=names)])
         finally:
             try:
                 reader.commit_printed(client, target)
@@ -91,11 +92,7 @@ def _until_idle(
                 return
             if silent_s > END_WAIT_S:
                 names = some_of(f"{topic} partition {number}" for topic, number in sorted(unread))
-                raise Differs(
-                    f"nothing received for {silent_s:.1f} s, though the end is not reached in "
-                    f"{names}",
-                    "allow more time with --timeout-ms",
-                )
+                raise failure_of([stalled(round(silent_s, 1), names)])
 
 
 def _on_error(there: ReachabilityReporter, logins: FailedLogins, error: KafkaError) -> None:

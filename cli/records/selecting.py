@@ -5,7 +5,9 @@ from typing import TYPE_CHECKING, Final
 
 from cli.records.filters import InvalidPattern, RecordFilter
 from cli.terminal.output import note
-from partitions.clients.tools.errors import Differs, Invalid
+from partitions.clients.copy.findings import CopyOutcome, FindingKind, finding
+from partitions.clients.tools.errors import Invalid
+from partitions.clients.tools.outcomes import failure_of
 from partitions.clients.tools.words import noun_for
 from partitions.protocol.records import Record
 from partitions.protocol.records.unpacking import NeededFields, PartitionRecords
@@ -62,9 +64,9 @@ class MessageFilter:
     def finish(self) -> None:
         """Raise Differs if any record was too large to judge."""
         if count := self._too_large:
-            raise Differs(
-                f"the filter could not judge {count} large {noun_for(count, 'record')}",
-                "read such a record without a filter, with --partition, --offset and --count 1",
+            kind, records = FindingKind.READ_UNFILTERED, noun_for(count, "record")
+            raise failure_of(
+                [finding(CopyOutcome.READ_UNFILTERED, kind, count=count, records=records)]
             )
 
     def _decode(self, record: Record, field: str) -> tuple[object] | None:

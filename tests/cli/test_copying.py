@@ -9,6 +9,9 @@ import trio
 from cli.copying.objects import BACKUP_INPUTS, BackupLocation, open_objects
 from cli.copying.store import BrokersStore, StoreAccess
 from cli.exits import ExitCode
+from partitions.clients.copy.backup.cycle_result import BackupResult
+from partitions.clients.copy.backup.restore import BackupRestore
+from partitions.clients.copy.backup.summaries import PointContents
 from partitions.clients.copy.cluster.describing import HIDDEN_TOPICS
 from partitions.clients.kafka import ClientError, FailureStage
 from partitions.clients.tools.errors import Invalid, PreconditionFailed
@@ -36,9 +39,8 @@ def test_a_backup_that_may_not_see_all_topics_fails(
     topics, omitted, code, quorate, monkeypatch, tmp_path
 ):
     async def create(backup):
-        made = {"time": "now", "topics": topics, "omitted": omitted, "unauthorized": omitted}
-        empty = "faults", "damage", "differences", "notices", "held_back", "gaps"
-        return made | {key: [] for key in empty}
+        contents = PointContents(topics=topics, omitted=omitted)
+        return BackupResult(time="now", cluster_id="c", contents=contents, unauthorized=omitted)
 
     monkeypatch.setattr("cli.copying.backups.create", create)
     result = quorate("backup", "create", str(tmp_path), "-b", "unused.invalid:1", "-o", "json")
@@ -55,9 +57,9 @@ def test_a_backup_that_may_not_see_all_topics_fails(
 def test_a_restore_that_loses_the_cluster_while_writing_says_how_to_resume(
     step, options, is_advised, quorate, monkeypatch, tmp_path
 ):
-    work = AsyncMock(store=None)
-    getattr(work, step).side_effect = ClientError("no response", FailureStage.NO_RESPONSE)
-    monkeypatch.setattr("cli.copying.backups.BackupRestore", lambda *arguments: work)
+    monkeypatch.setattr(BackupRestore, "prepare", AsyncMock())
+    silence = ClientError("no response", FailureStage.NO_RESPONSE)
+    monkeypatch.setattr(BackupRestore, step, AsyncMock(side_effect=silence))
     result = quorate("backup", "restore", str(tmp_path), "-b", "unused.invalid:1", *options)
     assert (result.code, "repeat the command" in result.err) == (4, is_advised)
 

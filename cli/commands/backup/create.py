@@ -15,12 +15,12 @@ from cli.input.addresses import AddressText
 from cli.input.values import Seconds
 from cli.shared_options import is_given, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, note
-from partitions.clients.tools.errors import Denied, Differs, Failed, Invalid
+from partitions.clients.tools.errors import Invalid
 
 if TYPE_CHECKING:
-    from cli.copying.backups import Document
     from cli.copying.objects import BackupLocation
     from cli.copying.store import StoreAccess
+    from partitions.clients.copy.backup.cycle_result import BackupResult
     from partitions.clients.tools.target import Target
     from raftlog.addresses import Address
 
@@ -102,10 +102,9 @@ def create(
     Exits with 7 if this user may not see all that you asked for, or if retention may have deleted
     records since the last backup.
     """
-    from cli.copying import backups, running
-    from partitions.clients.copy.cluster.describing import HIDDEN_TOPICS
+    from cli.copying import backups, documents, running
     from partitions.clients.copy.model import TopicSelection
-    from partitions.clients.tools.admin.open_transactions import held_back_failure
+    from partitions.clients.tools.outcomes import require_whole
 
     if not follow and (metrics is not None or is_given("lag_s")):
         raise Invalid("--max-lag and --metrics need --follow")
@@ -131,56 +130,33 @@ def create(
         )
         return
     made = running.run(partial(backups.create, backup))
-    emit_record(output, made if output == "json" else {key: made[key] for key in SHOWN})
-    problems = _tell(made, [])
-    if made["time"] is None:
-        raise Failed("no recovery point was made, because the schemas could not be copied")
-    if not made["topics"] and HIDDEN_TOPICS in made["omitted"]:
-        raise Denied(
-            "no topic was saved, because this user may not describe any",
-            "it needs READ and DESCRIBE_CONFIGS on the topics",
-        )
-    if ends := {(x["topic"], x["partition"]): x["offset"] for x in made["held_back"]}:
-        if not problems:
-            raise held_back_failure(ends)
-        note(f"quorate: {held_back_failure(ends)}")
-    if problems:
-        is_denied = [each["kind"] for each in made["faults"]].count("hidden") == problems
-        kind = Denied if is_denied else Failed
-        raise kind(f"the recovery point was made, with {problems} problem(s)")
-    if made["gaps"]:
-        raise Differs(
-            "the recovery point was made, but records since the last one are in no backup",
-            "back up more often, or raise the topics' retention",
-        )
-    if made["unauthorized"]:
-        raise Differs(
-            "the recovery point was made, but this user may not see all that was asked for",
-            "give it the permissions that are named above, or name the topics with --topic",
-        )
-
-
-def _tell(made: Document, told: list[str]) -> int:
-    """Print the problems and new notices of a backup cycle, and return the number of problems.
-
-    `told` holds the notices of the previous cycle, which are not repeated. It is updated in place.
-    """
-    faults = [each["message"] for each in made["faults"]]
-    problems = [*[each for each in faults if each not in made["notices"]], *made["damage"]]
-    named = {text.partition(": ")[0] for text in problems}
-    problems += [each for each in made["differences"] if each.partition(": ")[0] not in named]
-    said = dict.fromkeys([*made["omitted"], *made["notices"], *made["unauthorized"]])
-    notices = [each for each in said if each not in problems]
-    gaps = [each["message"] for each in made["gaps"]]
-    for text in [*[each for each in notices if each not in told], *gaps, *problems]:
+    document = documents.of_backup(made)
+    emit_record(output, document if output == "json" else {key: document[key] for key in SHOWN})
+    findings = made.findings()
+    for text in dict.fromkeys(map(str, findings)):
         note(f"quorate: {text}")
-    told[:] = notices
-    return len(problems)
+    require_whole(findings)
 
 
-def _show_cycle(output: str, told: list[str], made: Document) -> None:
+def _show_cycle(output: str, told: list[str], made: BackupResult) -> None:
+    """Print a cycle of `--follow`. `told` holds the previous cycle's messages about lasting states,
+    which are not repeated. It is updated in place."""
+    from cli.copying import documents
+    from partitions.clients.copy.findings import CopyOutcome
+
     if output == "json":
-        emit_json(made)
-    elif made["time"] is not None:
-        echo(f"{made['time']}  {made['topics']} topics, {made['bytes']:,} new bytes")
-    _tell(made, told)
+        emit_json(documents.of_backup(made))
+    elif made.time is not None:
+        echo(f"{made.time}  {made.contents.topics} topics, {made.bytes:,} new bytes")
+    # A later cycle saves what a transaction holds back.
+    findings = [each for each in made.findings() if each.outcome is not CopyOutcome.POINT_HELD_BACK]
+    for text in dict.fromkeys(map(str, findings)):
+        if text not in told:
+            note(f"quorate: {text}")
+    lasting = (
+        CopyOutcome.WHOLE,
+        CopyOutcome.POINT_UNAUTHORIZED,
+        CopyOutcome.ALL_HIDDEN,
+        CopyOutcome.NO_POINT,
+    )
+    told[:] = [str(finding) for finding in findings if finding.outcome in lasting]

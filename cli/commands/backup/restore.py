@@ -20,17 +20,15 @@ from cli.shared_options import Setting, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 from partitions.clients.tools.errors import (
     ClusterUnavailable,
-    Differs,
-    Failed,
     Invalid,
     TimedOut,
     Unreachable,
 )
 
 if TYPE_CHECKING:
-    from cli.copying.backups import Document
     from cli.copying.objects import BackupLocation
     from cli.copying.store import StoreAccess
+    from partitions.clients.copy.backup.restore_result import RestoreResult
     from partitions.clients.tools.target import Target
 
 COLUMNS = {
@@ -153,10 +151,11 @@ def restore(
     differs from the original, and with 1 if the restore was refused or records are missing. Keep
     the output, because a finished restore cannot be repeated.
     """
-    from cli.copying import backups, running
+    from cli.copying import backups, documents, running
     from partitions.clients.copy.backup.planned_points import RestoreSelection
     from partitions.clients.copy.backup.restore import RestoreOptions
     from partitions.clients.copy.findings import report_lines
+    from partitions.clients.tools.outcomes import require_whole
     from partitions.clients.tools.security.collector import warn_of_ignored_groups
 
     choice = RestoreSelection(
@@ -171,37 +170,28 @@ def restore(
         bytes_per_second=rate,
         redelivers=redeliver,
         allows_unprotected=allow_unprotected,
+        cluster_options=same_cluster_options(click.get_current_context(), target.servers),
     )
     store = replace(store, bump_revision=bump_revision)
     work = partial(backups.restore, location, target, choice=choice, options=options, store=store)
-    cluster_options = same_cluster_options(click.get_current_context(), target.servers)
-    work = partial(work, dry_run=dry_run, cluster_options=cluster_options)
-    writing = Event()
+    interrupted = Event()
     try:
-        done, findings = running.run(partial(work, on_prepared=writing.set))
+        done = running.run(partial(work, dry_run=dry_run, on_interrupted=interrupted.set))
     except ClusterUnavailable, TimedOut, Unreachable:
-        if writing.is_set() and not dry_run:
+        if interrupted.is_set():
             note("quorate: repeat the command to resume the restore")
         raise
     if output == "json":
-        emit_json(done)
+        emit_json(documents.of_restore(done))
     else:
         _show(done)
-    for line in report_lines(findings):
+    for line in report_lines(done.findings):
         note(line)
     if dry_run:
         note("quorate: dry run: nothing was changed")
-    elif done["rules"]:
+    elif done.acls:
         warn_of_ignored_groups(target)
-    if done["faults"]:
-        raise Failed(
-            "records are missing, so the topics still refuse producers",
-            "repeat the command to resume, or add --skip-damaged to leave out what is lost",
-        )
-    if done["differences"]:
-        count = len(done["differences"])
-        state = "would be restored" if dry_run else "is restored"
-        raise Differs(f"the backup {state}, with {count} difference(s)")
+    require_whole(done.findings, state="would be restored" if dry_run else "is restored")
 
 
 def _names(given: tuple[str, ...]) -> dict[str, str | None]:
@@ -233,13 +223,20 @@ def _settings(given: tuple[tuple[str, str], ...]) -> dict[str, str]:
     return settings
 
 
-def _show(done: Document) -> None:
-    topics = done["topics"]
-    emit_rows("table", topics, COLUMNS)
+def _show(done: RestoreResult) -> None:
+    rows = [{key: getattr(topic, key) for key in COLUMNS} for topic in done.topics]
+    emit_rows("table", rows, COLUMNS)
     echo()
-    groups = str(len(done["groups"]))
-    if names := {name for t in topics if t["topic"] != t["source"] for name in t["groups"]}:
+    groups = str(len(done.groups))
+    renamed = [topic for topic in done.topics if topic.topic != topic.source]
+    if names := {name for topic in renamed for name in topic.groups}:
         groups += f" (with offsets under the new topic names: {', '.join(sorted(names))})"
-    record = {"time": done["time"], "ACLs": done["rules"]}
-    record |= {key: done[key] for key in ("quotas", "users", "store")} | {"groups": groups}
-    emit_record("table", record | ({"schemas": done["schemas"]} if done["schemas"] else {}))
+    record = {
+        "time": done.time,
+        "ACLs": done.acls,
+        "quotas": done.quotas,
+        "users": done.users,
+        "store": done.store,
+        "groups": groups,
+    }
+    emit_record("table", record | ({"schemas": done.schemas} if done.schemas else {}))

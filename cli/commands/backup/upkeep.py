@@ -10,10 +10,11 @@ from cli.commands.backup.options import location_options, passphrase_option, rat
 from cli.input.values import Duration
 from cli.shared_options import output_option
 from cli.terminal.output import emit_many_rows, emit_record, note
-from partitions.clients.tools.errors import Differs, Failed, Invalid
+from partitions.clients.tools.errors import Invalid
 
 if TYPE_CHECKING:
     from cli.copying.objects import BackupLocation
+    from partitions.clients.copy.backup.summaries import PointSummary, TopicSummary
 
 POINT_COLUMNS = {
     "time": "TIME",
@@ -52,23 +53,28 @@ TOPIC_COLUMNS = {
 @output_option
 def list_(location: BackupLocation, topics: bool, limit: int, output: str) -> None:
     """List a backup's recovery points, or its topics."""
-    from cli.copying import backups, running
+    from msgspec.structs import asdict
+
+    from cli.copying import backups, documents, running
+    from partitions.clients.copy.findings import CopyOutcome, sentences
+    from partitions.clients.tools.outcomes import require_whole
 
     damage: list[str] = []
-    rows: Iterable[backups.Document]
+    summaries: Iterable[PointSummary | TopicSummary]
     if topics:
-        rows = running.run(partial(backups.topics, location, damage.append))
+        summaries = saved = running.run(partial(backups.topics, location, damage.append))
+        rows = [asdict(topic) for topic in saved]
         if output != "json":
             rows = [row | {"deleted": "left out"} if row["left_out"] else row for row in rows]
+        emit_many_rows(output, rows, TOPIC_COLUMNS)
     else:
-        rows = running.run(partial(backups.points, location, limit))
-    emit_many_rows(output, rows, TOPIC_COLUMNS if topics else POINT_COLUMNS)
+        summaries = points = running.run(partial(backups.points, location, limit))
+        emit_many_rows(output, documents.PointRows(points), POINT_COLUMNS)
     if output != "json":
-        for row in rows:
-            for text in row["problems"]:
-                note(f"quorate: {row['time']}: {text}")
-    if damage:
-        raise Failed(f"topics may be missing from this list: {damage[0]}")
+        for summary in summaries:
+            for text in summary.problems:
+                note(f"quorate: {summary.time}: {text}")
+    require_whole(sentences(CopyOutcome.LIST_INCOMPLETE, damage))
 
 
 @click.command(epilog="Example: quorate backup verify s3://backups/prod")
@@ -86,44 +92,17 @@ def verify(location: BackupLocation, passphrase: str | None, rate: int | None, o
     Exits with 7 if retention may have deleted records just before the newest recovery point, if
     ACLs hid something from that backup, or if an open transaction held back committed records.
     """
-    from cli.copying import backups, running
-    from partitions.clients.copy.backup.encryption import WRONG_PASSPHRASE
-    from partitions.clients.copy.model import CopyFaultKind
+    from cli.copying import backups, documents, running
+    from partitions.clients.tools.outcomes import require_whole
 
-    found = running.run(partial(backups.verify, location, passphrase, rate))
-    problems = [*[each["message"] for each in found["faults"]], *found["damage"]]
-    problems += found["differences"]
-    lacking = [each for each in found["lacking"] if each not in problems]
-    shown = {key: found[key] for key in ("points", "objects", "bytes")}
-    shown["problems"] = len(lacking) + len(problems)
-    emit_record(output, found if output == "json" else shown)
-    for text in (*found["notices"], *lacking, *problems):
-        note(f"quorate: {text}")
-    has_only_gaps = all(each["kind"] == CopyFaultKind.OVERTAKEN for each in found["faults"])
-    if not has_only_gaps or {*found["damage"]} - {WRONG_PASSPHRASE}:
-        raise Failed(
-            f"the backup has {len(problems)} problem(s)",
-            "`quorate backup create --full` makes a whole recovery point, and `prune` removes "
-            "the earlier ones",
-        )
-    if found["faults"]:
-        raise Failed(
-            "no object is damaged, but the source deleted records between two recovery points",
-            "keep the recovery points, which can be restored, and back up more often",
-        )
-    if found["differences"]:
-        raise Failed(
-            "nothing is damaged, but the newest recovery point is not complete",
-            "`quorate backup create` copies what is not copied yet, so wait for one that is "
-            "catching up; any other problem has to be fixed first",
-        )
-    if problems:
-        raise Failed("nothing is damaged, but the credentials cannot be read with this passphrase")
-    if lacking:
-        raise Differs(
-            "nothing is damaged, but the backup lacks what is named above",
-            "remove the cause, and run `quorate backup create` again",
-        )
+    verified = running.run(partial(backups.verify, location, passphrase, rate))
+    findings, document = verified.findings(), documents.of_verified(verified)
+    shown = {key: document[key] for key in ("points", "objects", "bytes")}
+    shown["problems"] = sum(finding.is_difference for finding in findings)
+    emit_record(output, document if output == "json" else shown)
+    for finding in findings:
+        note(f"quorate: {finding}")
+    require_whole(findings)
 
 
 @click.command(epilog="Example: quorate backup prune s3://backups/prod --older-than 30d --dry-run")
@@ -164,18 +143,16 @@ def prune(
     remove some objects.
     """
     from cli.copying import backups, running
+    from partitions.clients.tools.outcomes import require_whole
 
     if older_than_ms is None and keep is None:
         raise Invalid("give --older-than, --keep, or both")
     limits = partial(backups.prune, location, older_than_ms=older_than_ms, keep=keep or 1)
     done = running.run(partial(limits, drops_left_out=drop_left_out, dry_run=dry_run))
-    for text in done["notices"]:
+    for text in done.notices:
         note(f"quorate: {text}")
+    document = done._asdict() | {"dry_run": dry_run}
     verb = "would_remove" if dry_run else "removed"
-    shown = {f"{verb}_{key}": done[key] for key in ("points", "objects", "bytes", "topics")}
-    emit_record(output, done if output == "json" else shown | {"kept_points": done["kept_points"]})
-    if done["refused_objects"]:
-        raise Failed(
-            f"{done['refused_objects']} object(s) could not be removed: {done['refusal']}",
-            "all others are removed, and the next prune tries these again",
-        )
+    shown = {f"{verb}_{key}": document[key] for key in ("points", "objects", "bytes", "topics")}
+    emit_record(output, document if output == "json" else shown | {"kept_points": done.kept_points})
+    require_whole(done.findings())

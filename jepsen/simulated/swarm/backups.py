@@ -104,13 +104,9 @@ class Backups(Copying):
             repository, client = Repository(command, command), command.client(self._target)
             restoring = BackupRestore(repository, client, choice, options)
             try:
-                await restoring.prepare()
+                return not (await restoring.run()).faults
             except Exists:  # The last one was killed after it had opened the topics.
                 return True
-            if await restoring.copy():
-                return False
-            await restoring.open()
-            return True
 
         # Records that become due after the last backup are delivered by both clusters, and each
         # gives them its own append time.

@@ -29,7 +29,7 @@ Start reading at `model`, then `copier`.
     batches     cuts the committed batches of an offset range out of a fetch response
     continuity  checks that the source still has the history that was copied
     comparison  compares the descriptions of a source and a target
-    findings    what a restore reports, as values and as text
+    findings    what a copy or a read reports, as values and as text
     entries     ACLs, quotas, users and settings as uniform keys and values
     in_use      decides which entries must stay, because the target depends on them
     exposure    decides whether a topic's copy would be more open than its source

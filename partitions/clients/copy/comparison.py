@@ -48,7 +48,7 @@ class CopyVerdict(StrEnum):
     DIFFERENT = "different"
 
 
-class ComparisonFinding(NamedTuple):
+class ComparedItem(NamedTuple):
     """The result of comparing one item of the source cluster, such as a topic or an ACL, with its
     copy. It has a message, unless the item is equal or was excluded from the copy."""
 
@@ -57,12 +57,15 @@ class ComparisonFinding(NamedTuple):
     no such item, for example about something that could not be read from the source cluster."""
     verdict: CopyVerdict
     text: str = ""
+    location: tuple[str, int | None] | None = None
+    """The topic and the partition whose records the message is about. Without a partition, it is
+    about all records of the topic."""
 
 
 class CopyComparison(NamedTuple):
     """The result of comparing a source with its copy: a verdict on every item of the source."""
 
-    findings: list[ComparisonFinding]
+    items: list[ComparedItem]
 
     @property
     def differences(self) -> list[str]:
@@ -76,14 +79,14 @@ class CopyComparison(NamedTuple):
         return self.texts(CopyVerdict.NOTICE)
 
     def texts(self, *verdicts: CopyVerdict) -> list[str]:
-        """Return the distinct messages of the findings that have one of these verdicts."""
-        return list({each.text: None for each in self.findings if each.verdict in verdicts})
+        """Return the distinct messages of the items that have one of these verdicts."""
+        return list({each.text: None for each in self.items if each.verdict in verdicts})
 
     def counts(self) -> dict[str, dict[str, int]]:
         """Count the compared items by their kind (such as topic or ACL), and then by outcome (such
         as equal or different)."""
         found: dict[str, dict[str, int]] = {}
-        for (subject, verdict), count in Counter([each[:2] for each in self.findings]).items():
+        for (subject, verdict), count in Counter([each[:2] for each in self.items]).items():
             if subject is not None:
                 found.setdefault(subject.value, {})[verdict.value] = count
         return found
@@ -131,14 +134,16 @@ def compare(
     If the target has `refused` an item that differs, the finding has the sentence about that.
     """
     refused = refused or {}
-    found = [ComparisonFinding(CopySubject.TOPIC, CopyVerdict.LEFT_OUT) for _ in source.left_out]
+    found = [ComparedItem(CopySubject.TOPIC, CopyVerdict.LEFT_OUT) for _ in source.left_out]
     found += [
-        ComparisonFinding(CopySubject.TOPIC, CopyVerdict.DIFFERENT, f"{name}: {UNREADABLE}")
+        ComparedItem(
+            CopySubject.TOPIC, CopyVerdict.DIFFERENT, f"{name}: {UNREADABLE}", (name, None)
+        )
         for name in source.unreadable
     ]
     for text in source.omitted:
         found.append(
-            ComparisonFinding(
+            ComparedItem(
                 None, CopyVerdict.DIFFERENT if text in source.denied else CopyVerdict.NOTICE, text
             )
         )
@@ -157,15 +162,15 @@ def compare(
         if group.offsets:
             own = list(_group(group, groups.get((group.name, group.is_share)), pairs, refused))
             has_lacking_groups |= bool(own)
-            found += own or [ComparisonFinding(CopySubject.GROUP, CopyVerdict.EQUAL)]
+            found += own or [ComparedItem(CopySubject.GROUP, CopyVerdict.EQUAL)]
     for text in copy.denied if has_lacking_groups else ():
-        found.append(ComparisonFinding(None, CopyVerdict.NOTICE, f"in the target, {text}"))
+        found.append(ComparedItem(None, CopyVerdict.NOTICE, f"in the target, {text}"))
     present = entries.of_description(copy)
     for subject, wanted in entries.of_description(source).items():
         if wanted and NOT_READ.get(subject) in copy.omitted:
             refusal = refused.get(refusals.WHOLE.get(subject, ""))
             text = refusal or f"in the target, {NOT_READ[subject]}"
-            found.append(ComparisonFinding(subject, CopyVerdict.DIFFERENT, text))
+            found.append(ComparedItem(subject, CopyVerdict.DIFFERENT, text))
             continue
         written = (made or {}).get(subject, {})
         kept = in_use.kept(subject, wanted, present[subject], written) if in_use else {}
@@ -175,14 +180,13 @@ def compare(
     return CopyComparison(found)
 
 
-def _topic(topic: SourceTopic, copy: SourceTopic | None) -> Iterator[ComparisonFinding]:
+def _topic(topic: SourceTopic, copy: SourceTopic | None) -> Iterator[ComparedItem]:
     if copy is None:
-        yield ComparisonFinding(
-            CopySubject.TOPIC, CopyVerdict.DIFFERENT, f"{topic.name}: the topic is not copied"
-        )
+        text = f"{topic.name}: the topic is not copied"
+        yield ComparedItem(CopySubject.TOPIC, CopyVerdict.DIFFERENT, text, (topic.name, None))
         return
     yield from list(_topic_settings(topic, copy)) or [
-        ComparisonFinding(CopySubject.TOPIC, CopyVerdict.EQUAL)
+        ComparedItem(CopySubject.TOPIC, CopyVerdict.EQUAL)
     ]
     for number, span in enumerate(topic.partitions):
         verdict, text = _records(
@@ -190,18 +194,21 @@ def _topic(topic: SourceTopic, copy: SourceTopic | None) -> Iterator[ComparisonF
         )
         if verdict is CopyVerdict.EQUAL and topic.delay_states and copy.delay_target:
             verdict, text = _delay_state(topic, copy, number)
-        yield ComparisonFinding(
-            CopySubject.PARTITION, verdict, text and f"{topic.name}-{number}: {text}"
+        yield ComparedItem(
+            CopySubject.PARTITION,
+            verdict,
+            text and f"{topic.name}-{number}: {text}",
+            (topic.name, number),
         )
 
 
-def _refusals_of_topic(name: str, refused: Refusals) -> Iterator[ComparisonFinding]:
+def _refusals_of_topic(name: str, refused: Refusals) -> Iterator[ComparedItem]:
     for what in (refusals.of_topic(name), refusals.of_topic_settings(name)):
         if what in refused:
-            yield ComparisonFinding(None, CopyVerdict.DIFFERENT, refused[what])
+            yield ComparedItem(None, CopyVerdict.DIFFERENT, refused[what])
 
 
-def _topic_settings(topic: SourceTopic, copy: SourceTopic) -> Iterator[ComparisonFinding]:
+def _topic_settings(topic: SourceTopic, copy: SourceTopic) -> Iterator[ComparedItem]:
     texts: list[str] = []
     if len(copy.partitions) > len(topic.partitions):
         texts.append(f"the copy has {len(copy.partitions)} partitions, not {len(topic.partitions)}")
@@ -214,8 +221,7 @@ def _topic_settings(topic: SourceTopic, copy: SourceTopic) -> Iterator[Compariso
             )
     for verdict, own in (CopyVerdict.DIFFERENT, texts), (CopyVerdict.NOTICE, left_out):
         yield from (
-            ComparisonFinding(CopySubject.TOPIC, verdict, f"topic {topic.name}: {text}")
-            for text in own
+            ComparedItem(CopySubject.TOPIC, verdict, f"topic {topic.name}: {text}") for text in own
         )
 
 
@@ -253,7 +259,7 @@ def _group(
     copy: CopiedGroup | None,
     topics: Mapping[str, tuple[SourceTopic, SourceTopic]],
     refused: Refusals,
-) -> Iterator[ComparisonFinding]:
+) -> Iterator[ComparedItem]:
     copied = {(each.topic_id, each.partition): each.offset for each in copy.offsets} if copy else {}
     for each in group.offsets:
         if each.topic_id not in topics:  # the topic has its own finding
@@ -277,11 +283,11 @@ def _group(
             refusals.of_offsets(group.name),
         )
         if verdict is not CopyVerdict.NOTICE and (refusal := refusals.first(refused, *names)):
-            yield ComparisonFinding(CopySubject.GROUP, CopyVerdict.DIFFERENT, refusal)
+            yield ComparedItem(CopySubject.GROUP, CopyVerdict.DIFFERENT, refusal)
             continue
         has = "no offset" if offset is None else f"offset {offset}"
         text = f"group {group.name} has {has} in {topic.name}-{each.partition}"
-        yield ComparisonFinding(
+        yield ComparedItem(
             CopySubject.GROUP, verdict, f"{text}, and {each.offset} in the source{why}"
         )
 
@@ -293,7 +299,7 @@ def _entries(
     made: Made,
     kept: Mapping[str, str],
     refused: Refusals,
-) -> Iterator[ComparisonFinding]:
+) -> Iterator[ComparedItem]:
     """Compare the source's entries of one kind (`wanted`), such as its ACLs or quotas, with the
     target's (`present`), and yield a verdict on each source entry.
 
@@ -304,19 +310,19 @@ def _entries(
     is_setting = subject in (CopySubject.SETTING, CopySubject.GROUP_SETTING)
     for key, entry in wanted.items():
         if key in present and present[key].value == entry.value:
-            yield ComparisonFinding(subject, CopyVerdict.EQUAL)
+            yield ComparedItem(subject, CopyVerdict.EQUAL)
         elif entry.name in foreign:
-            yield ComparisonFinding(
+            yield ComparedItem(
                 subject, CopyVerdict.NOTICE, entries.kept_text(foreign[entry.name], entry)
             )
         elif key in kept:
-            yield ComparisonFinding(subject, CopyVerdict.NOTICE, kept[key])
+            yield ComparedItem(subject, CopyVerdict.NOTICE, kept[key])
         elif refusal := _refusal_of(subject, entry, refused):
-            yield ComparisonFinding(subject, CopyVerdict.DIFFERENT, refusal)
+            yield ComparedItem(subject, CopyVerdict.DIFFERENT, refusal)
         else:
             is_left_out = is_setting and key not in present and key not in made
             text = f"{entry.name} {entries.change_text(True, key in present)}"
-            yield ComparisonFinding(
+            yield ComparedItem(
                 subject, CopyVerdict.NOTICE if is_left_out else CopyVerdict.DIFFERENT, text
             )
 
@@ -332,16 +338,16 @@ def _surplus(
     made: Made,
     kept: Mapping[str, str],
     refused: Refusals,
-) -> Iterator[ComparisonFinding]:
+) -> Iterator[ComparedItem]:
     foreign = entries.foreign(present, made)
     for key, entry in [each for each in present.items() if each[0] not in wanted]:
         if entry.name not in foreign and key in kept:
-            yield ComparisonFinding(subject, CopyVerdict.NOTICE, kept[key])
+            yield ComparedItem(subject, CopyVerdict.NOTICE, kept[key])
         elif entry.name not in foreign:
             text = f"{entry.name} {entries.change_text(False, True)}"
             refusal = _refusal_of(subject, entry, refused)
-            yield ComparisonFinding(subject, CopyVerdict.DIFFERENT, refusal or text)
+            yield ComparedItem(subject, CopyVerdict.DIFFERENT, refusal or text)
         elif subject in (CopySubject.ACL, CopySubject.USER):
-            yield ComparisonFinding(
+            yield ComparedItem(
                 subject, CopyVerdict.NOTICE, f"{entry.name} is only in this cluster, and stays"
             )

@@ -1,13 +1,22 @@
-"""Defines what a restore can report, and turns that into text. Mirrors share some of the kinds."""
+"""Defines what a backup, a restore, a mirror or a read can report, and turns that into text.
+
+`partitions.clients.tools.outcomes` has the table that gives each `CopyOutcome` its exit code.
+"""
 
 from collections.abc import Collection, Iterable, Mapping
-from enum import Enum, unique
+from enum import Enum, auto, unique
 from typing import Final, NamedTuple
 
 from metadata.input.partition_names import shortened
 from metadata.input.text import shell_word
-from partitions.clients.copy.model import DELIVERY_COUNTS
 
+DELIVERY_COUNTS: Final = "delivery counts are not kept: the waiting messages of queues begin at 0"
+END_THE_TRANSACTION: Final = (
+    "end it, or wait longer with --timeout. `quorate txn list --state Ongoing` shows open "
+    "transactions, and `quorate txn list --hanging` those that no coordinator will end"
+)
+_NAMED_MAX: Final = 10
+_HOLDS_BACK: Final = "records are missing, because an open transaction holds back {where}"
 _BETWEEN: Final = "between the recovery points --time {earlier} and --time {later}"
 _MAY_SKIP: Final = "it may skip records; to let it start earlier, which may repeat work: {cures}"
 _SEPARATELY: Final = "restore it separately with {cures}"
@@ -20,6 +29,52 @@ _COMPACTED: Final = (
     "it was not compacted at {time}, and cleanup.policy={policy} keeps only the last record of "
     "each key"
 )
+
+
+class CopyOutcome(Enum):
+    """What a finding means for the whole result. Any but WHOLE makes its command fail."""
+
+    WHOLE = auto()
+
+    # --- backup create
+    NO_POINT = auto()
+    ALL_HIDDEN = auto()
+    TOPIC_HIDDEN = auto()
+    POINT_FAULTY = auto()
+    POINT_HELD_BACK = auto()
+    POINT_AFTER_GAP = auto()
+    POINT_UNAUTHORIZED = auto()
+
+    # --- backup verify, list and prune
+    BACKUP_DAMAGED = auto()
+    BACKUP_OVERTAKEN = auto()
+    BACKUP_INCOMPLETE = auto()
+    BACKUP_LACKING = auto()
+    WRONG_PASSPHRASE = auto()
+    LIST_INCOMPLETE = auto()
+    NOT_PRUNED = auto()
+
+    # --- backup restore
+    NOT_RESTORED = auto()
+    COPY_DIFFERS = auto()
+
+    # --- mirror status and promote
+    MIRROR_STOPPED = auto()
+    MIRROR_DIFFERS = auto()
+    PROMOTION_SPLIT = auto()
+    PROMOTION_UNEQUAL = auto()
+    PROMOTION_LATE = auto()
+    PROMOTION_FORCED = auto()
+    LEFT_BEHIND = auto()
+
+    # --- reads of records
+    READ_HELD_BACK = auto()
+    READ_OVERTAKEN = auto()
+    READ_STALLED = auto()
+    READ_UNFILTERED = auto()
+
+    # --- apply
+    TOO_FEW_REPLICAS = auto()
 
 
 @unique
@@ -198,19 +253,29 @@ class FindingKind(Enum):
         "the key-value store gets its keys and users of {time}, with new and higher revisions"
     )
 
+    # --- commands other than a restore
+    SENTENCE = "{sentence}"
+    """A message that is complete already, such as one that a recovery point has stored."""
+    SCHEMAS_NOT_COPIED = "no records are saved while the schemas cannot be copied"
+    POINT_HELD_BACK = f"{_HOLDS_BACK}; {END_THE_TRANSACTION}"
+    OBJECTS_KEPT = "{count} object(s) could not be removed: {refusal}"
+    READ_HELD_BACK = _HOLDS_BACK
+    READ_OVERTAKEN = "records are missing, because they were deleted during the read of {where}"
+    READ_STALLED = "nothing received for {seconds} s, though the end is not reached in {where}"
+    READ_UNFILTERED = "the filter could not judge {count} large {records}"
+
 
 Cure = tuple[str, ...]
 """The words of a whole `quorate` command, or else options to add to a further restore."""
 
 
 class CopyFinding(NamedTuple):
-    """One thing that the user should know about a restore. `str` gives its sentence."""
+    """One thing that the user should know about a result. `str` gives its sentence."""
 
     kind: FindingKind
     subject: str
     """The name of the topic, group or other item. It is empty if the finding is about none."""
-    is_difference: bool
-    """Whether it makes the restore inexact (exit code 7). Otherwise it is a *notice*."""
+    outcome: CopyOutcome
     cures: tuple[Cure, ...]
     facts: Mapping[str, object]
     """The further values of the sentence."""
@@ -221,6 +286,11 @@ class CopyFinding(NamedTuple):
         return self.kind.value.format(
             *cures, subject=self.subject, cures=alternatives, **self.facts
         )
+
+    @property
+    def is_difference(self) -> bool:
+        """Return whether the finding makes its command fail. Otherwise it is a *notice*."""
+        return self.outcome is not CopyOutcome.WHOLE
 
     def for_cluster(self, options: Cure) -> CopyFinding:
         """Add these connection options to the commands among the cures. Without them, a pasted
@@ -233,17 +303,36 @@ class CopyFinding(NamedTuple):
 
     def to_json(self) -> dict[str, object]:
         """Return the values and the sentence, for `--output json`."""
-        return self._asdict() | {"kind": self.kind.name.lower(), "message": str(self)}
+        return {
+            "kind": self.kind.name.lower(),
+            "subject": self.subject,
+            "is_difference": self.is_difference,
+            "cures": self.cures,
+            "facts": self.facts,
+            "message": str(self),
+        }
+
+
+def finding(
+    outcome: CopyOutcome, kind: FindingKind, subject: str = "", **facts: object
+) -> CopyFinding:
+    """Return a finding without cures."""
+    return CopyFinding(kind, subject, outcome, (), facts)
+
+
+def sentences(outcome: CopyOutcome, messages: Iterable[object]) -> list[CopyFinding]:
+    """Return a finding for each of these complete messages."""
+    return [finding(outcome, FindingKind.SENTENCE, sentence=str(each)) for each in messages]
 
 
 def notice(kind: FindingKind, subject: str = "", *cures: Cure, **facts: object) -> CopyFinding:
     """Return a finding that does not change the exit code."""
-    return CopyFinding(kind, subject, False, cures, facts)
+    return CopyFinding(kind, subject, CopyOutcome.WHOLE, cures, facts)
 
 
 def difference(kind: FindingKind, subject: str = "", *cures: Cure, **facts: object) -> CopyFinding:
-    """Return a finding that makes the restore inexact."""
-    return CopyFinding(kind, subject, True, cures, facts)
+    """Return a finding that makes a restore inexact (exit code 7)."""
+    return CopyFinding(kind, subject, CopyOutcome.COPY_DIFFERS, cures, facts)
 
 
 def command(verb: str, name: str, *options: str) -> Cure:
@@ -264,7 +353,17 @@ def cure_text(cure: Cure) -> str:
 
 def some_of(names: Collection[str]) -> str:
     """Join the first ten names in sorted order for a message, and count the rest."""
-    return shortened(sorted(names), 0, "", 10)
+    return shortened(sorted(names), 0, "", _NAMED_MAX)
+
+
+def held_back_names(ends: Iterable[tuple[tuple[str, int], int]]) -> str:
+    """Name the first ten partitions with their last stable offsets, and count the rest."""
+    names = [
+        f"{topic} partition {number} from offset {end}" for (topic, number), end in sorted(ends)
+    ]
+    if len(names) > _NAMED_MAX:
+        names[_NAMED_MAX:] = [f"and {len(names) - _NAMED_MAX} more"]
+    return ", ".join(names)
 
 
 def report_lines(findings: Iterable[CopyFinding]) -> list[str]:

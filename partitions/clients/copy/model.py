@@ -20,7 +20,6 @@ JOURNAL: Final = "__mirror_journal"
 """Mirrors record what they have written in this topic of their target cluster. It is never copied
 itself."""
 UNREADABLE: Final = "it is not copied, because this user lacks DESCRIBE_CONFIGS on the topic"
-DELIVERY_COUNTS: Final = "delivery counts are not kept: the waiting messages of queues begin at 0"
 
 
 class CopyError(Exception):

@@ -11,7 +11,7 @@
 - `client_settings`: profiles, and the files of Java's and librdkafka's clients.
 
 `destination` decides which cluster a user means. An operation gets it as a `target`, and fails with
-one of the `errors`.
+one of the `errors`. `outcomes` chooses the error of a copy or a read that is not whole.
 
 Rules:
 

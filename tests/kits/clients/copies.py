@@ -76,10 +76,7 @@ class Process(SimCommand):
         restore = BackupRestore(
             self.repository, client, RestoreSelection(**choice), options or RestoreOptions()
         )
-        await restore.prepare()
-        restore.faults = await restore.copy()
-        if not restore.faults:
-            await restore.open()
+        restore.faults = (await restore.run()).faults
         return restore
 
 

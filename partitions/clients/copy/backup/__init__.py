@@ -21,12 +21,13 @@ Start reading at `layout`, then `repository`, `decisions`, `target` and `pruning
               history (finds recovery points), decisions, encryption, packed (compact lists)
     create    writer (the copier), target, cycles (announces and publishes), points, files,
               audit (looks for lost segments), tail (reads the end of a copy back),
-              gaps (what retention may have deleted between two points)
+              gaps (what retention may have deleted between two points), cycle_result
     restore   planned_points (selects recovery points), plan (offset ranges), source (reads them),
               restore (carries it out), planned_findings (what to tell the user),
               holdings and cutting (a partition's records for a time), stored_copies (compares two),
               changes, older_copies and loss_warnings (what a restore may lack),
               planned_groups (offsets), saved_schemas (the registry at a time),
-              clients, expiry and own_credentials (checks)
-    maintain  pruning, last_copies (what later points leave out), verification
+              clients, expiry and own_credentials (checks), restore_result
+    maintain  pruning, last_copies (what later points leave out), verification,
+              summaries (rows of lists)
 """

@@ -3,7 +3,7 @@ ones."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from hashlib import sha256
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 import msgspec
 from msgspec.structs import replace
@@ -44,6 +44,27 @@ class StoreBackup(NamedTuple):
 
 
 ReadStore = Callable[[], Awaitable[StoreBackup]]
+
+
+class RestoredStore(Protocol):
+    """The key-value store of the cluster that a restore writes to. `data` is the saved snapshot,
+    and `differs` gets a sentence for each thing that is not restored as it was."""
+
+    async def is_needed_for(self, data: bytes) -> bool:
+        """Return False if the snapshot is empty, and the cluster serves no store."""
+
+    async def check(self, data: bytes) -> None:
+        """Raise an error unless the store can be reached and written to."""
+
+    async def check_protection(self, data: bytes, *, needs_login: bool) -> None:
+        """Raise an error if the keys needed a login, and would not after the restore. `needs_login`
+        says so for a snapshot without its users."""
+
+    async def load(self, data: bytes, differs: Callable[[str], None]) -> None:
+        """Add the saved keys, leases, users and roles. A repeated call continues the last one."""
+
+    async def finish(self, data: bytes, differs: Callable[[str], None]) -> None:
+        """End the restore's access to the store. After that, only this call may be repeated."""
 
 
 async def no_store() -> StoreBackup:

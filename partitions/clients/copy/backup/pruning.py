@@ -37,7 +37,15 @@ from partitions.clients.copy.backup.last_copies import last_copies
 from partitions.clients.copy.backup.layout import RecoveryPoint
 from partitions.clients.copy.backup.packed import PackedList, batched
 from partitions.clients.copy.backup.repository import ObjectAccessDenied, Repository
-from partitions.clients.copy.findings import cure_text, some_of
+from partitions.clients.copy.findings import (
+    CopyFinding,
+    CopyOutcome,
+    FindingKind,
+    cure_text,
+    finding,
+    sentences,
+    some_of,
+)
 from partitions.clients.copy.model import (
     BackupDamaged,
     CopyFaultKind,
@@ -76,6 +84,18 @@ class Pruned(NamedTuple):
     """The number of objects that the object store refused to delete. The other counts exclude
     them."""
     refusal: str = ""
+    noncurrent_bytes: int = 0
+    """The removed bytes that a bucket with versioning still keeps. `bytes` excludes them."""
+
+    def findings(self) -> list[CopyFinding]:
+        """Return the notices, and what the object store has refused."""
+        findings = sentences(CopyOutcome.WHOLE, self.notices)
+        if count := self.refused_objects:
+            kind = FindingKind.OBJECTS_KEPT
+            findings.append(
+                finding(CopyOutcome.NOT_PRUNED, kind, count=count, refusal=self.refusal)
+            )
+        return findings
 
 
 async def prune(

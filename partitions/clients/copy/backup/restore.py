@@ -1,7 +1,7 @@
 """Restores a backup into a cluster. Every check that can refuse the restore runs before anything is
 changed."""
 
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from functools import cache
 from itertools import islice
@@ -21,7 +21,7 @@ from partitions.clients.copy import entries, refusals
 from partitions.clients.copy.backup import changes, clients, layout, older_copies, own_credentials
 from partitions.clients.copy.backup.encryption import Passphrase
 from partitions.clients.copy.backup.expiry import deletes_at_once, with_shortened_retention
-from partitions.clients.copy.backup.files import STORE, STORE_USERS_LEFT_OUT, USERS
+from partitions.clients.copy.backup.files import STORE, STORE_USERS_LEFT_OUT, USERS, RestoredStore
 from partitions.clients.copy.backup.history import RecoveryPoints, index_at, point_keys
 from partitions.clients.copy.backup.layout import RecoveryPoint
 from partitions.clients.copy.backup.packed import PackedList
@@ -30,6 +30,7 @@ from partitions.clients.copy.backup.planned_findings import findings_of
 from partitions.clients.copy.backup.planned_groups import plan_groups
 from partitions.clients.copy.backup.planned_points import RestoreSelection
 from partitions.clients.copy.backup.repository import Repository
+from partitions.clients.copy.backup.restore_result import RestoreResult, restored_topics
 from partitions.clients.copy.backup.saved_schemas import SavedSchemas, added_later
 from partitions.clients.copy.backup.source import BackupSource
 from partitions.clients.copy.backup.writer import cluster_id_of
@@ -47,10 +48,13 @@ from partitions.clients.copy.comparison import CopyComparison, CopyVerdict
 from partitions.clients.copy.copier import Copier
 from partitions.clients.copy.findings import (
     CopyFinding,
+    CopyOutcome,
+    Cure,
     FindingKind,
     command,
     config_options,
     difference,
+    finding,
     notice,
 )
 from partitions.clients.copy.model import (
@@ -100,11 +104,12 @@ class RestoreOptions:
     matching: clients.Matching | None = None
     """Matches topic names against a subscription's regular expression. With None, every expression
     counts as matching."""
+    cluster_options: Cure = ()
+    """The options that make an advised command go to the same cluster."""
 
 
 class BackupRestore:
-    """One restore: `prepare` checks and plans it, `copy` writes the data, and `open` lets producers
-    use the topics.
+    """One restore. `run` has the order of its steps.
 
     Repeating an interrupted restore with the same arguments resumes it. Methods raise CopyError and
     ClientError.
@@ -124,10 +129,11 @@ class BackupRestore:
         client: Client,
         choice: RestoreSelection,
         options: RestoreOptions,
+        store: RestoredStore | None = None,
     ) -> None:
-        self.store: bytes | None = None
-        """The backup's snapshot of the brokers' key-value store, or None. This class only loads it,
-        and the caller restores it."""
+        """Without a `store`, the backup's key-value store is left out."""
+        self.is_writing = False
+        """Whether all checks have passed, and the restore has begun to change the cluster."""
         self.additions = schemas.Additions()
         """The saved schemas to merge into the target cluster's schema registry. There are none if
         the registry's topic is itself restored record by record."""
@@ -146,6 +152,9 @@ class BackupRestore:
         self._client = client
         self._choice = choice
         self._options = options
+        self._store = store
+        self._snapshot: bytes | None = None
+        """The snapshot of the key-value store, if one is to be restored."""
         self._registry = RegistryState()
         self._adds_schemas = False
         self._is_source = False
@@ -204,6 +213,49 @@ class BackupRestore:
             acls=things(CopySubject.ACL, entries.of_acls(planned.acls)),
         )
 
+    def sentence(self) -> str | None:
+        """Return a text for the user about the present step."""
+        return self.copier.sentence() if self.is_writing else self.phase.sentence()
+
+    async def run(self, *, dry_run: bool = False) -> RestoreResult:
+        """Check and plan the restore, write everything, and open the topics to producers. A
+        `dry_run` changes nothing."""
+        await self.prepare()
+        if dry_run:
+            await self.validate()
+            return self._result([], dry_run=True)
+        self.is_writing = True
+        if faults := await self.copy():
+            return self._result(faults)
+        await self._load_store()
+        await self.open()
+        return self._result([])
+
+    def _result(self, faults: list[CopyFault], *, dry_run: bool = False) -> RestoreResult:
+        written, time_ms = self.written, self._choice.time_ms
+        reached = self.copier.positions if faults else None
+        findings = [
+            finding(CopyOutcome.NOT_RESTORED, FindingKind.FAULT, fault.topic, fault=str(fault))
+            for fault in faults
+        ]
+        findings += [each.for_cluster(self._options.cluster_options) for each in self.findings]
+        return RestoreResult(
+            dry_run=dry_run,
+            time=iso(time_ms if time_ms is not None and self.plan.is_cut else written.taken_ms),
+            point=iso(written.taken_ms),
+            cluster_id=written.cluster_id,
+            topics=list(restored_topics(self.plan, written, self.replicas, reached)),
+            groups=[group.name for group in written.groups],
+            schemas=len({version.schema.id for version in self.additions.versions}),
+            acls=len(written.acls),
+            quotas=len(written.quotas),
+            users=len({credential.user for credential in written.users}),
+            store=self._snapshot is not None and not faults,
+            compared=self.comparison.counts(),
+            faults=faults,
+            findings=findings,
+        )
+
     async def prepare(self) -> None:
         """Plan the restore, and check it against the cluster without changing anything there."""
         self.phase.begin("reading the target's topics")
@@ -249,6 +301,7 @@ class BackupRestore:
         if not self._options.allows_unprotected:
             await self._check_protection()
         await self._try_topics(present, defaults, brokers)
+        await self._check_store()
         source = BackupSource(
             self._repository,
             replace(self.description, topics=self._closed),
@@ -273,9 +326,9 @@ class BackupRestore:
         # A secured cluster has its administrator already. If that were a difference, no dry run
         # there could succeed.
         found = self.target.differences
-        for key, finding in found.items():
-            if finding.kind is FindingKind.VALUE_KEPT:
-                found[key] = finding._replace(is_difference=False)
+        for key, kept in found.items():
+            if kept.kind is FindingKind.VALUE_KEPT:
+                found[key] = kept._replace(outcome=CopyOutcome.WHOLE)
 
     async def copy(self) -> list[CopyFault]:
         """Write the schemas, records, group offsets and everything else, and compare the result
@@ -327,20 +380,21 @@ class BackupRestore:
             self.comparison = await self.target.compare(replace(self.description, topics=topics))
             if not self.comparison.differences:
                 return
-        for finding in self.comparison.findings:
-            if finding[:2] == (CopySubject.PARTITION, CopyVerdict.BEHIND):
-                raise CopyUnavailable(f"{finding.text}: repeat the command to resume")
+        for item in self.comparison.items:
+            if item[:2] == (CopySubject.PARTITION, CopyVerdict.BEHIND):
+                raise CopyUnavailable(f"{item.text}: repeat the command to resume")
         for text in self.comparison.differences:
             self.target.differs(text)
 
-    async def open(self, last_step: Callable[[], Awaitable[None]] | None = None) -> None:
+    async def open(self) -> None:
         """Open the restored topics to producers, by removing the topic setting `import.source`,
         which marks them as being restored.
 
         Without that setting, a topic no longer shows that it belongs to this restore. So a checksum
         of all the topics' names is first stored in the last topic's setting, and that topic is
         opened after the others. If the command is repeated after a crash, it recognizes the restore
-        by the checksum. `last_step` runs once the checksum is stored, before any topic opens.
+        by the checksum. It then leaves the key-value store's keys alone, so the store can be
+        finished once the checksum is stored.
         """
         names = [topic.name for topic in self._closed]
         if names:
@@ -348,8 +402,8 @@ class BackupRestore:
             text = copy_states.encode(copy_state._replace(opening=self._checksum_of_names()))
             marker = {names[-1]: {imports.SOURCE: text}}
             await configs.alter(self._client, configs.ConfigOwnerType.TOPIC, marker)
-        if last_step is not None:
-            await last_step()
+        if self._store and self._snapshot:
+            await self._store.finish(self._snapshot, self._store_differs)
         for some in filter(None, (names[:-1], names[-1:])):
             await self.target.open(some)
 
@@ -557,7 +611,7 @@ class BackupRestore:
                 raise Unprotected(f"topic {name} cannot be restored, because {why}")
 
     async def _read_files(self) -> None:
-        self.store = await self._file(STORE, "the key-value store, which has users, is")
+        self._snapshot = await self._file(STORE, "the key-value store, which has users, is")
         data = await self._file(USERS, "the users are")
         plan, saved = self.plan, msgspec.json.decode(data or b"[]", type=list[CopiedUser])
         if plan.points.after:
@@ -570,6 +624,30 @@ class BackupRestore:
             allowed = changes.without_revoked(before, after)
             self.description, saved = replace(self.description, acls=allowed.acls), allowed.users
         self.description = replace(self.description, users=await self._with_own_credentials(saved))
+
+    async def _check_store(self) -> None:
+        """Decide whether the key-value store is restored, and check that it can be."""
+        store, snapshot = self._store, self._snapshot
+        if not (store and snapshot and await store.is_needed_for(snapshot)):
+            self._snapshot = None
+            return
+        if not self.is_opening:
+            self.phase.begin("checking the key-value store")
+            await store.check(snapshot)
+            if not self._options.allows_unprotected:
+                await store.check_protection(snapshot, needs_login=self.store_needs_login)
+        self.reported.append(
+            notice(FindingKind.STORE_RESTORED, time=iso(self.description.taken_ms))
+        )
+
+    async def _load_store(self) -> None:
+        store, snapshot = self._store, self._snapshot
+        if store and snapshot and not self.is_opening:
+            self.phase.begin(f"loading {len(snapshot) / 1e6:,.1f} MB into the key-value store")
+            await store.load(snapshot, self._store_differs)
+
+    def _store_differs(self, text: str) -> None:
+        self.target.differs(difference(FindingKind.STORE_DIFFERS, store=text))
 
     @property
     def store_needs_login(self) -> bool:

@@ -15,6 +15,7 @@ from partitions.clients.copy.backup.packed import BLOCK_ITEMS, PackedList, batch
 from partitions.clients.copy.backup.repository import Repository, cover
 from partitions.clients.copy.backup.source import read_segment
 from partitions.clients.copy.comparison import compare
+from partitions.clients.copy.findings import CopyFinding, CopyOutcome, sentences
 from partitions.clients.copy.model import (
     BackupDamaged,
     ClusterDescription,
@@ -53,6 +54,28 @@ class Verified(NamedTuple):
     lacking: list[str]
     """A message for each gap just before the newest point that is not among `faults`, for each
     thing that was asked for, but was hidden from that point's user, and for `held_back`."""
+    passphrase_error: str = ""
+    """The entry of `damage` that only says that the given passphrase is wrong, if there is one."""
+
+    def findings(self) -> list[CopyFinding]:
+        """Return all that the user should know, with the problems last."""
+        problems: list[CopyFinding] = []
+        for fault in self.faults:
+            is_gap = fault.kind is CopyFaultKind.OVERTAKEN
+            outcome = CopyOutcome.BACKUP_OVERTAKEN if is_gap else CopyOutcome.BACKUP_DAMAGED
+            problems += sentences(outcome, [fault])
+        for text in self.damage:
+            is_intact = text == self.passphrase_error
+            outcome = CopyOutcome.WRONG_PASSPHRASE if is_intact else CopyOutcome.BACKUP_DAMAGED
+            problems += sentences(outcome, [text])
+        problems += sentences(CopyOutcome.BACKUP_INCOMPLETE, self.differences)
+        told = {str(problem) for problem in problems}
+        lacking = [text for text in self.lacking if text not in told]
+        return [
+            *sentences(CopyOutcome.WHOLE, self.notices),
+            *sentences(CopyOutcome.BACKUP_LACKING, lacking),
+            *problems,
+        ]
 
 
 def held_back(description: ClusterDescription) -> list[str]:
@@ -94,11 +117,13 @@ async def verify(
         await reader.read(needs, phase)
     damage = [*log.damage, *needs.damage]
     damage += {reader.damage[each.key]: None for each in needs.files if each.key in reader.damage}
+    passphrase_error = ""
     if passphrase is not None and reader.sealed is not None:
         try:
             passphrase.decrypt(reader.sealed)
         except CopyRefused as error:
-            damage.append(str(error))
+            passphrase_error = str(error)
+            damage.append(passphrase_error)
     lost = [(copy, cause) for copy, cause in reader.lost if _overlaps(needs.spans_of(copy), cause)]
     faults = [
         CopyFault(
@@ -109,7 +134,16 @@ async def verify(
         for (topic_partition, _), cause in lost
     ]
     found = Verified(
-        len(keys), reader.objects, reader.bytes, needs.missed + faults, damage, [], [], {}, []
+        points=len(keys),
+        objects=reader.objects,
+        bytes=reader.bytes,
+        faults=needs.missed + faults,
+        damage=damage,
+        differences=[],
+        notices=[],
+        compared={},
+        lacking=[],
+        passphrase_error=passphrase_error,
     )
     return found if needs.newest is None else _compared(found, needs.newest, lost)
 

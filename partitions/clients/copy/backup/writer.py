@@ -7,20 +7,25 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from metadata.input.dates import iso
+from partitions.clients.copy.backup.cycle_result import BackupResult
 from partitions.clients.copy.backup.cycles import Outdated
 from partitions.clients.copy.backup.layout import RecoveryPoint
 from partitions.clients.copy.backup.points import positions_of, skipped_topics, with_earlier_state
 from partitions.clients.copy.backup.repository import ObjectAccessDenied
+from partitions.clients.copy.backup.summaries import PointContents
 from partitions.clients.copy.backup.target import BackupTarget
 from partitions.clients.copy.cluster.source import ClusterSource
 from partitions.clients.copy.comparison import CopyComparison, compare
 from partitions.clients.copy.copier import Copier, CopyCycle
+from partitions.clients.copy.findings import some_of
 from partitions.clients.copy.model import (
     DOUBT,
     BackupDamaged,
     ClusterDescription,
     CopyUnavailable,
     OffsetSpan,
+    TopicSelection,
 )
 from partitions.clients.kafka import Client, Network
 from raftlog.backoff import Backoff
@@ -152,6 +157,36 @@ class BackupWriter(Copier):
             await self.target.cycles.hand_over()
         self.target.is_full = False
         return done
+
+    def result(self, done: CopyCycle, selection: TopicSelection, *, waits: bool) -> BackupResult:
+        """Return the result of the latest cycle, with the damage and the gaps that were found since
+        the last call. Unless the source `waits` for transactions, open ones are only a notice."""
+        cycles, description = self.target.cycles, done.description
+        point = cycles.point if done.is_finished else None
+        damage, cycles.damage = cycles.damage, []
+        gaps, self.target.gaps = self.target.gaps, []
+        names = [topic.name for topic in description.topics]
+        names += [*description.left_out, *description.unreadable]
+        notices = [*done.notices, *[str(fault) for fault in done.faults if fault.is_cured]]
+        held_back = [f"{t.name}-{number}" for t in description.topics for number in t.watermarks]
+        if held_back and not waits:
+            notices.append(f"an open transaction holds back the end of {some_of(held_back)}")
+        return BackupResult(
+            time=iso(point.description.taken_ms) if point else None,
+            cluster_id=description.cluster_id,
+            contents=PointContents.of(point) if point else PointContents(),
+            store_failed=self.target.store_failed,
+            bytes=done.bytes,
+            faults=done.faults,
+            damage=damage,
+            gaps=gaps,
+            unauthorized=point.description.unauthorized if point else [],
+            comparison=self.compare(done) if point else CopyComparison([]),
+            unmatched=selection.unmatched(names),
+            notices=notices,
+            held_back=self._cluster.held_back,
+            left_out=description.left_out,
+        )
 
     def compare(self, done: CopyCycle) -> CopyComparison:
         """Compare the recovery point of a finished cycle with the source."""

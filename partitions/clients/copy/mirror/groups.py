@@ -23,7 +23,7 @@ from partitions.clients.copy.cluster.groups import (
 )
 from partitions.clients.copy.cluster.journal import OFFSETS, MirrorJournal
 from partitions.clients.copy.cluster.state import HAS_MEMBERS, StateWriter
-from partitions.clients.copy.comparison import ComparisonFinding, CopyVerdict
+from partitions.clients.copy.comparison import ComparedItem, CopyVerdict
 from partitions.clients.copy.model import (
     ClusterDescription,
     CopiedGroup,
@@ -247,7 +247,7 @@ async def _delete(
 
 def surplus(
     source: ClusterDescription, copy: ClusterDescription, journal: MirrorJournal
-) -> Iterator[ComparisonFinding]:
+) -> Iterator[ComparedItem]:
     """Yield a finding for each group offset that a mirrored topic has in the target, but not in the
     source. That cannot be told while groups are missing there."""
     if source.missing_groups is not None:
@@ -262,11 +262,11 @@ def surplus(
                 continue
             text = f"group {group.name} has offset {each.offset} in {topic.name}-{each.partition}"
             if _is_the_mirrors(journal.section(OFFSETS).get(key, ()), each.offset):
-                yield ComparisonFinding(
+                yield ComparedItem(
                     CopySubject.GROUP, CopyVerdict.DIFFERENT, f"{text}; the source lists none"
                 )
             else:
-                yield ComparisonFinding(
+                yield ComparedItem(
                     CopySubject.GROUP, CopyVerdict.NOTICE, f"{text} only here, and keeps it"
                 )
 

@@ -17,7 +17,13 @@ from partitions.clients.copy.cluster.describing import (
 )
 from partitions.clients.copy.cluster.unauthorized import unauthorized_topics
 from partitions.clients.copy.continuity import diverged, have_same_end
-from partitions.clients.copy.findings import some_of
+from partitions.clients.copy.findings import (
+    DELIVERY_COUNTS,
+    CopyFinding,
+    CopyOutcome,
+    sentences,
+    some_of,
+)
 from partitions.clients.copy.mirror.following import Mirror
 from partitions.clients.copy.mirror.last_copy import LastCopy, unread, without_silent_brokers
 from partitions.clients.copy.mirror.opening import (
@@ -33,7 +39,6 @@ from partitions.clients.copy.mirror.status import (
     unmatched_patterns,
 )
 from partitions.clients.copy.model import (
-    DELIVERY_COUNTS,
     DOUBT,
     BackupMissing,
     ClusterDescription,
@@ -79,6 +84,22 @@ class PromotionOutcome(NamedTuple):
     def is_stopped(self) -> bool:
         """Return whether the mirror of any topic has stopped, so that waiting would not help."""
         return any(each.state is MirrorState.STOPPED for each in self.partitions)
+
+    def findings(self, *, dry_run: bool) -> list[CopyFinding]:
+        """Return the notices, the obstacles and what stays in the source."""
+        if self.is_open:
+            outcome = CopyOutcome.PROMOTION_FORCED
+        elif self.is_split:
+            outcome = CopyOutcome.PROMOTION_SPLIT
+        elif dry_run or self.is_stopped:
+            outcome = CopyOutcome.PROMOTION_UNEQUAL
+        else:
+            outcome = CopyOutcome.PROMOTION_LATE
+        return [
+            *sentences(CopyOutcome.WHOLE, self.notices),
+            *sentences(outcome, self.obstacles),
+            *sentences(CopyOutcome.LEFT_BEHIND, self.left_behind),
+        ]
 
 
 class Promotion:

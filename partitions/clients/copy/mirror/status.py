@@ -27,7 +27,7 @@ from partitions.clients.copy.cluster.journal import (
     MirrorJournal,
 )
 from partitions.clients.copy.comparison import (
-    ComparisonFinding,
+    ComparedItem,
     CopyComparison,
     CopyVerdict,
     compare,
@@ -35,7 +35,7 @@ from partitions.clients.copy.comparison import (
     overtaken_text,
     purge_text,
 )
-from partitions.clients.copy.findings import some_of
+from partitions.clients.copy.findings import CopyFinding, CopyOutcome, sentences, some_of
 from partitions.clients.copy.mirror import groups, promoted
 from partitions.clients.copy.mirror.tombstones import Doubts
 from partitions.clients.copy.mirror.topic_settings import TopicSettings
@@ -94,6 +94,15 @@ class MirrorStatus(NamedTuple):
     unmirrored: tuple[str, ...] = ()
     """The wanted topics of the source that the mirror was told to leave out."""
 
+    def findings(self) -> list[CopyFinding]:
+        """Return what keeps the mirror from being sound. Lag is not among it."""
+        reasons = {each.topic: each.reason for each in self.partitions if each.reason}
+        stopped = [f"{topic}: {reason}" for topic, reason in reasons.items()]
+        return [
+            *sentences(CopyOutcome.MIRROR_STOPPED, stopped),
+            *sentences(CopyOutcome.MIRROR_DIFFERS, self.comparison.texts(CopyVerdict.DIFFERENT)),
+        ]
+
 
 async def status(
     target: Client, source: Client | None, wanted: Callable[[str], bool], phase: Phase | None = None
@@ -113,7 +122,7 @@ async def status(
     ]
     found = await offsets.list_offsets(target, dict.fromkeys(topic_partitions, offsets.LATEST))
     ends = {p: None if isinstance(at, ClientError) else at.offset for p, at in found.items()}
-    there, findings, reported = None, list[ComparisonFinding](), set[str]()
+    there, findings, reported = None, list[ComparedItem](), set[str]()
     unmirrored: tuple[str, ...] = ()
     reasons = {name: copy_state.stopped for name, copy_state in own.items()}
     if source is not None:
@@ -125,7 +134,7 @@ async def status(
     elif unknown := [name for name in unreadable if wanted(name) and name not in INTERNAL_TOPICS]:
         text = "mirrored topics may be missing, because this user lacks DESCRIBE_CONFIGS on "
         text += some_of(unknown)
-        findings.append(ComparisonFinding(CopySubject.TOPIC, CopyVerdict.NOTICE, text))
+        findings.append(ComparedItem(CopySubject.TOPIC, CopyVerdict.NOTICE, text))
     topics = {topic.name: topic for topic in there.topics} if there else {}
     for name in filter(wanted, reasons):
         # The copier may not have added new partitions yet.
@@ -133,12 +142,12 @@ async def status(
             ends.setdefault(TopicPartition(name, number), 0 if name in own else None)
     partitions = [_partition(p, ends[p], topics, reasons[p.topic]) for p in sorted(ends)]
     stopped = [
-        ComparisonFinding(CopySubject.TOPIC, CopyVerdict.DIFFERENT, f"{n}: {why}")
+        ComparedItem(CopySubject.TOPIC, CopyVerdict.DIFFERENT, f"{n}: {why}")
         for n, why in reasons.items()
         if why and n not in reported
     ]
     for text in await unmatched_patterns(target, source, wanted):
-        findings.append(ComparisonFinding(None, CopyVerdict.DIFFERENT, text))
+        findings.append(ComparedItem(None, CopyVerdict.DIFFERENT, text))
     return MirrorStatus(partitions, there, CopyComparison(stopped + findings), unmirrored)
 
 
@@ -178,7 +187,7 @@ class _Audit:
         self._journal = MirrorJournal(target)
         self._promoted = promoted.PromotedTopics(source, target, self._journal)
 
-    async def run(self, phase: Phase) -> tuple[ClusterDescription, list[ComparisonFinding]]:
+    async def run(self, phase: Phase) -> tuple[ClusterDescription, list[ComparedItem]]:
         """Compare a mirror's source and target clusters. Return a description of the source,
         without the topics that are already promoted (opened to producers), and the result for each
         compared item. Nothing is compared with a doubted source."""
@@ -187,7 +196,7 @@ class _Audit:
         )
         there = await describe_cluster(self._source, self._wanted, with_users=True, phase=phase)
         if there.is_doubted:
-            doubt = ComparisonFinding(None, CopyVerdict.DIFFERENT, str(DOUBT))
+            doubt = ComparedItem(None, CopyVerdict.DIFFERENT, str(DOUBT))
             return _with_topics(there, []), [doubt]
         phase.begin(f"comparing {len(there.topics):,} topics and {len(there.groups):,} groups")
         await self._journal.load(there.cluster_id)
@@ -245,12 +254,12 @@ class _Audit:
 
     async def _unseen(
         self, missing: Collection[str], here: ClusterDescription
-    ) -> dict[str, ComparisonFinding]:
+    ) -> dict[str, ComparedItem]:
         """Return a finding for each `missing` topic that may only be hidden in the target."""
         lacked = {name: "DESCRIBE_CONFIGS" for name in here.unreadable if name in missing}
         lacked |= dict.fromkeys(await hidden(self._target, missing), "DESCRIBE")
         return {
-            name: ComparisonFinding(
+            name: ComparedItem(
                 CopySubject.TOPIC,
                 CopyVerdict.DIFFERENT,
                 f"{name}: it cannot be compared, because this user lacks {permission} on the topic "
@@ -261,7 +270,7 @@ class _Audit:
 
     async def _compare(
         self, there: ClusterDescription, here: ClusterDescription, presumed: list[str]
-    ) -> list[ComparisonFinding]:
+    ) -> list[ComparedItem]:
         """Compare the source (`there`) with the target cluster (`here`), and return a finding for
         each item that is still mirrored.
 
@@ -276,19 +285,18 @@ class _Audit:
             if copy := copies.get(topic.name):
                 kept = TopicSettings(journal).kept(topic, copy.settings)
                 findings += [
-                    ComparisonFinding(CopySubject.TOPIC, CopyVerdict.NOTICE, t)
-                    for t in kept.values()
+                    ComparedItem(CopySubject.TOPIC, CopyVerdict.NOTICE, t) for t in kept.values()
                 ]
                 doubts = Doubts(journal).texts(topic.name, copy.id, len(copy.partitions))
                 findings += [
-                    ComparisonFinding(CopySubject.PARTITION, CopyVerdict.BEHIND, t) for t in doubts
+                    ComparedItem(CopySubject.PARTITION, CopyVerdict.BEHIND, t) for t in doubts
                 ]
             followed = {key: value for key, value in topic.settings.items() if key not in kept}
             topics.append(replace(topic, settings=followed))
         made = {subject: journal.section(subject) for subject in CopySubject}
         refused = {name: " ".join(texts) for name, texts in journal.section(REFUSALS).items()}
         comparison = compare(replace(there, topics=topics), here, made, in_use, refused)
-        return findings + comparison.findings
+        return findings + comparison.items
 
     def _as_asked_for(self, there: ClusterDescription) -> ClusterDescription:
         """Return the source's description, with the topics that were never meant to be mirrored
@@ -320,11 +328,11 @@ class _Audit:
 
     def _of_deleted_records(
         self, there: ClusterDescription, topic: SourceTopic, copy: SourceTopic
-    ) -> Iterator[ComparisonFinding]:
+    ) -> Iterator[ComparedItem]:
         """Yield findings about records that the source deleted before the mirror had copied them.
         They are a difference, unless they were purged, or a first copy is about to skip them."""
         for text in self._journal.section(PURGED).get(topic.id, ()):
-            yield ComparisonFinding(CopySubject.PARTITION, CopyVerdict.NOTICE, text)
+            yield ComparedItem(CopySubject.PARTITION, CopyVerdict.NOTICE, text)
         for number, (span, copied) in enumerate(
             zip(topic.partitions, copy.partitions, strict=False)
         ):
@@ -334,15 +342,15 @@ class _Audit:
                 continue
             if is_purged(there, topic, number, copied.end):
                 text = f"{topic.name}-{number}: {purge_text(copied.end, span.start)}"
-                yield ComparisonFinding(CopySubject.PARTITION, CopyVerdict.NOTICE, text)
+                yield ComparedItem(CopySubject.PARTITION, CopyVerdict.NOTICE, text)
             else:
                 self.overtaken.add(topic.name)
                 text = overtaken_text(copied.end, span.start)
-                yield ComparisonFinding(
+                yield ComparedItem(
                     CopySubject.PARTITION, CopyVerdict.DIFFERENT, f"{topic.name}-{number}: {text}"
                 )
 
-    def _of_promoted(self, topic: SourceTopic) -> ComparisonFinding:
+    def _of_promoted(self, topic: SourceTopic) -> ComparedItem:
         ends = map(int, self._journal.section(PROMOTED).get(topic.id, ()))
         for number, (span, end) in enumerate(zip(topic.partitions, ends, strict=False)):
             if span and 0 <= end < span.end:
@@ -350,10 +358,10 @@ class _Audit:
                     f"{topic.name}-{number}: it was promoted without {offsets_text(end, span.end)} "
                     "of the source; save those records, and --exclude it"
                 )
-                return ComparisonFinding(CopySubject.TOPIC, CopyVerdict.DIFFERENT, text)
-        return ComparisonFinding(CopySubject.TOPIC, CopyVerdict.EQUAL)
+                return ComparedItem(CopySubject.TOPIC, CopyVerdict.DIFFERENT, text)
+        return ComparedItem(CopySubject.TOPIC, CopyVerdict.EQUAL)
 
-    async def _of_unexported_users(self, there: ClusterDescription) -> list[ComparisonFinding]:
+    async def _of_unexported_users(self, there: ClusterDescription) -> list[ComparedItem]:
         """Return a notice for each user that the target lacks and that cannot be copied. Kafka
         lists its users' names, but does not export their credentials."""
         lacking: Collection[str] = ()
@@ -361,7 +369,7 @@ class _Audit:
             with suppress(ClientError):  # the cluster description has said that they are left out
                 lacking = await user_names(self._source) - await user_names(self._target)
         texts = [f"user {name} cannot be copied: create it here" for name in sorted(lacking)]
-        return [ComparisonFinding(CopySubject.USER, CopyVerdict.NOTICE, text) for text in texts]
+        return [ComparedItem(CopySubject.USER, CopyVerdict.NOTICE, text) for text in texts]
 
 
 def is_purged(source: ClusterDescription, topic: SourceTopic, partition: int, copied: int) -> bool:
@@ -384,22 +392,20 @@ def _with_topics(source: ClusterDescription, topics: list[SourceTopic]) -> Clust
     return replace(source, topics=topics, groups=own)
 
 
-def _of_promoted_and_made_anew(topic: SourceTopic) -> ComparisonFinding:
+def _of_promoted_and_made_anew(topic: SourceTopic) -> ComparedItem:
     """Return the status message for a topic that is already promoted (open to producers in the
     target), but was then recreated in the source, for example by a client that still uses the
     source."""
     text = f"{topic.name} is promoted, and the source has made a new topic of this name"
     if any(span and span.start < span.end for span in topic.partitions):
         text += ", whose records are not copied; save them, and delete it there or --exclude it"
-        return ComparisonFinding(CopySubject.TOPIC, CopyVerdict.DIFFERENT, text)
-    return ComparisonFinding(
-        CopySubject.TOPIC, CopyVerdict.NOTICE, f"{text}, which is not mirrored"
-    )
+        return ComparedItem(CopySubject.TOPIC, CopyVerdict.DIFFERENT, text)
+    return ComparedItem(CopySubject.TOPIC, CopyVerdict.NOTICE, f"{text}, which is not mirrored")
 
 
 def _of_presumed_copies(
     there: ClusterDescription, here: ClusterDescription
-) -> Iterator[ComparisonFinding]:
+) -> Iterator[ComparedItem]:
     """Yield a finding for each group whose offsets in the target lag behind or differ from the
     source's.
 
@@ -408,7 +414,7 @@ def _of_presumed_copies(
     offsets were copied too.
     """
     if there.topics:
-        for each in compare(there, here).findings:
+        for each in compare(there, here).items:
             if each.subject is CopySubject.GROUP and each.verdict in (
                 CopyVerdict.BEHIND,
                 CopyVerdict.DIFFERENT,
@@ -416,19 +422,17 @@ def _of_presumed_copies(
                 text = (
                     f"{each.text}; an open topic is not mirrored: set the offset, or --exclude it"
                 )
-                yield ComparisonFinding(CopySubject.GROUP, CopyVerdict.DIFFERENT, text)
+                yield ComparedItem(CopySubject.GROUP, CopyVerdict.DIFFERENT, text)
 
 
-def _of_registry(
-    there: ClusterDescription, here: ClusterDescription
-) -> Iterator[ComparisonFinding]:
+def _of_registry(there: ClusterDescription, here: ClusterDescription) -> Iterator[ComparedItem]:
     if there.registry != here.registry and any(t.name == there.registry for t in there.topics):
         has_others = any(topic.name == here.registry for topic in here.topics)
         text = (
             f"the schemas are in {there.registry}, but this cluster looks for them in "
             f"{here.registry}: set {registry_topic.SETTING}={there.registry}"
         )
-        yield ComparisonFinding(
+        yield ComparedItem(
             CopySubject.TOPIC, CopyVerdict.DIFFERENT if has_others else CopyVerdict.NOTICE, text
         )
 

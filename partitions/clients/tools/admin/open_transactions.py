@@ -4,16 +4,15 @@
 """
 
 from collections.abc import Callable, Mapping
-from typing import Final
 
+from partitions.clients.copy.findings import CopyOutcome, FindingKind, finding, held_back_names
 from partitions.clients.kafka import Client, TopicPartition
 from partitions.clients.kafka.read_ends import ReadEnds, await_final_records
 from partitions.clients.tools.admin.topic_partitions import TopicAndPartition
-from partitions.clients.tools.errors import Differs
+from partitions.clients.tools.errors import Failed
 from partitions.clients.tools.notices import waiting
+from partitions.clients.tools.outcomes import failure_of
 from partitions.protocol.records.unpacking import ALL_TIMES
-
-_NAMED_MAX: Final = 10
 
 
 async def read_ends[P: TopicAndPartition](
@@ -41,16 +40,9 @@ def lacking_ends(found: ReadEnds) -> dict[TopicAndPartition, int]:
     return {partition: found.ends[partition] for partition in found.held_back}
 
 
-def held_back_failure(ends: Mapping[TopicAndPartition, int]) -> Differs:
+def held_back_failure(ends: Mapping[TopicAndPartition, int]) -> Failed:
     """Return the failure of a read that lacks records after these last stable offsets."""
-    names = [
-        f"{topic} partition {partition} from offset {end}"
-        for (topic, partition), end in sorted(ends.items())[:_NAMED_MAX]
-    ]
-    if len(ends) > _NAMED_MAX:
-        names.append(f"and {len(ends) - _NAMED_MAX} more")
-    return Differs(
-        f"records are missing, because an open transaction holds back {', '.join(names)}",
-        "end it, or wait longer with --timeout. `quorate txn list --state Ongoing` shows open "
-        "transactions, and `quorate txn list --hanging` those that no coordinator will end",
+    where = held_back_names(ends.items())
+    return failure_of(
+        [finding(CopyOutcome.READ_HELD_BACK, FindingKind.READ_HELD_BACK, where=where)]
     )

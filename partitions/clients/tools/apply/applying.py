@@ -7,6 +7,7 @@ from itertools import count, groupby
 from operator import attrgetter
 from typing import Final
 
+from partitions.clients.copy.findings import CopyOutcome, sentences
 from partitions.clients.kafka import Client
 from partitions.clients.tools.admin.cluster_description import metadata
 from partitions.clients.tools.admin.connecting import complete, connected, greet, waiting_for
@@ -14,8 +15,9 @@ from partitions.clients.tools.apply.declarations import ApplyStep, Declarations,
 from partitions.clients.tools.apply.overlapping import for_all
 from partitions.clients.tools.apply.schemas import SchemaComparison
 from partitions.clients.tools.apply.topics import POLL_S, TopicComparison
-from partitions.clients.tools.errors import Differs, TimedOut
+from partitions.clients.tools.errors import TimedOut
 from partitions.clients.tools.notices import ProgressReporter, note, waiting
+from partitions.clients.tools.outcomes import require_whole
 from partitions.clients.tools.registry_client.client import RegistryClient
 from partitions.clients.tools.registry_client.connecting import registry_of
 from partitions.clients.tools.target import Target
@@ -59,8 +61,8 @@ def apply_declarations(
         if run.changes and not dry_run:
             with waiting("waiting for the leaders of the new partitions"):
                 steps = _verify(client, compare, run, wait_s)
-    if lacking := [f"{each.location}: {each.shortfall}" for each in steps if each.shortfall]:
-        raise Differs("; ".join(lacking))
+    lacking = [f"{each.location}: {each.shortfall}" for each in steps if each.shortfall]
+    require_whole(sentences(CopyOutcome.TOO_FEW_REPLICAS, lacking))
 
 
 class _Run:

@@ -13,6 +13,7 @@ from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Final
 
 from metadata.input.partition_names import some_of
+from partitions.clients.copy.findings import CopyFinding, CopyOutcome, FindingKind, finding
 from partitions.clients.kafka import Client, ClientError, TopicPartition
 from partitions.clients.kafka.quota_pauses import QuotaPauses
 from partitions.clients.kafka.ranges import ANY_TIME, ENDLESS, TimeRange
@@ -31,8 +32,9 @@ from partitions.clients.tools.admin.connecting import (
     long_running,
     told,
 )
-from partitions.clients.tools.errors import Differs, Failed, TimedOut
+from partitions.clients.tools.errors import Failed, TimedOut
 from partitions.clients.tools.notices import SILENT_S, note
+from partitions.clients.tools.outcomes import failure_of
 from partitions.clients.tools.reading.settings import BATCH_BYTES_SETTING, ReadSettings
 from partitions.clients.tools.target import Target
 from partitions.clients.tools.threads import started
@@ -132,11 +134,11 @@ class RecordReader:
                 self.on_cluster_lost()
             if idle_s is not None and silent_s > idle_s and reader.has_outcome:
                 if ends:
-                    raise Differs(_stalled(reader, idle_s), "allow more time with --timeout-ms")
+                    raise failure_of([stalled(idle_s, _behind(reader))])
                 return
             if ends and silent_s > self.client.timeout_s:
-                stalled = _stalled(reader, self.client.timeout_s)
-                raise TimedOut(stalled, "see `quorate cluster status`")
+                silence = stalled(self.client.timeout_s, _behind(reader))
+                raise TimedOut(str(silence), "see `quorate cluster status`")
             is_stuck = ends or (bool(reader.errors) and silent_s > self.client.timeout_s)
             if is_stuck and silent_s > SILENT_S and not (has_told or is_lost):
                 has_told = True
@@ -176,8 +178,11 @@ def _reading(partition: TopicPartition) -> str:
     return f"reading {partition.topic} partition {partition.partition}"
 
 
-def _stalled(reader: RangeReader, seconds: float) -> str:
-    return f"nothing received for {seconds:g} s, though the end is not reached in {_behind(reader)}"
+def stalled(seconds: float, where: str) -> CopyFinding:
+    """Return the finding of a read that has given up before the end of the partitions `where`."""
+    return finding(
+        CopyOutcome.READ_STALLED, FindingKind.READ_STALLED, seconds=f"{seconds:g}", where=where
+    )
 
 
 def _behind(reader: RangeReader) -> str:

@@ -528,7 +528,7 @@ async def interrupted_first_copy(site):
         end = (await bounds(site.new, "t"))[1]
         await site.old.delete_records("t", 0, end + 1)
         found = (await status(site.new, site.old, everything)).comparison
-        assert end and [each.verdict for each in found.findings if each.text][-1:] == ["behind"]
+        assert end and [each.verdict for each in found.items if each.text][-1:] == ["behind"]
         assert not found.texts("different")
         done = await site.process().mirror().cycle()
         assert done.faults == [] and f"offset {end} " in done.notices[0]
@@ -536,7 +536,7 @@ async def interrupted_first_copy(site):
         await fill(site, 8)
         await site.old.delete_records("t", 0, (await bounds(site.new, "t"))[1] + 1)
         found = (await status(site.new, site.old, everything)).comparison
-        assert "different" in [each.verdict for each in found.findings]
+        assert "different" in [each.verdict for each in found.items]
         await topics.delete(site.new, "t")
 
 

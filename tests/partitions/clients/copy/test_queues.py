@@ -5,10 +5,11 @@ import pytest
 from metadata.cluster.settings.consistency import DEAD_LETTERS
 from partitions.clients.copy.cluster import describing
 from partitions.clients.copy.cluster.describing import _done
+from partitions.clients.copy.findings import DELIVERY_COUNTS
 from partitions.clients.copy.mirror.following import Mirror
 from partitions.clients.copy.mirror.promotion import Promotion
 from partitions.clients.copy.mirror.status import is_purged
-from partitions.clients.copy.model import DELIVERY_COUNTS, OffsetSpan
+from partitions.clients.copy.model import OffsetSpan
 from partitions.clients.kafka import TopicPartition, configs, offsets, topics
 from partitions.clients.kafka.groups import progress, resets
 from partitions.clients.kafka.groups.descriptions import GroupProtocol

@@ -31,6 +31,6 @@ async def test_noncurrent_versions_do_not_count_as_freed(objects, is_versioned):
         )
         location = BackupLocation(f"s3://{s3_server.BUCKET}", server.endpoint, "eu-west-1")
         done = await backups.prune(location, older_than_ms=None, keep=1, dry_run=False)
-    assert done["objects"] == 1
-    assert (bool(done["bytes"]), bool(done["noncurrent_bytes"])) == (not is_versioned, is_versioned)
-    assert ["noncurrent" in text for text in done["notices"]] == [True] * is_versioned
+    assert done.objects == 1
+    assert (bool(done.bytes), bool(done.noncurrent_bytes)) == (not is_versioned, is_versioned)
+    assert ["noncurrent" in text for text in done.notices] == [True] * is_versioned

@@ -479,7 +479,14 @@ async def test_a_late_request_of_the_interrupted_restore_is_no_fault(site):
     ]
     await first.prepare()
     await first.copy()
-    await first.open(last_step=second.prepare)
+    open_topics = first.target.open
+
+    async def open_late(names):
+        await second.prepare()
+        await open_topics(names)
+
+    first.target.open = open_late
+    await first.open()
     assert await second.copy() == []
     await second.open()
     assert second.differences == [] and await site.write("t", b"3", client=site.new) == 3

@@ -1,6 +1,7 @@
 """The rules of a restore that need no cluster: what it compares and prints."""
 
 import json
+from functools import partial
 from string import Formatter
 
 import click
@@ -12,6 +13,7 @@ from cli.commands.backup.restore import _show, restore
 from cli.input.connection_options import same_cluster_options
 from partitions.clients.copy.backup import changes
 from partitions.clients.copy.backup.layout import RecoveryPoint
+from partitions.clients.copy.backup.restore_result import RestoredTopic, RestoreResult
 from partitions.clients.copy.findings import FindingKind, command, difference, notice, report_lines
 from partitions.clients.copy.model import (
     AclBinding,
@@ -275,11 +277,13 @@ def test_every_finding_is_printed_with_its_whole_commands():
 
 def test_every_topic_and_group_is_printed(capsys):
     groups = [f"g{number:02}" for number in range(99)]
-    topics = [{"topic": f"new{number}", "source": "old", "groups": groups} for number in range(50)]
-    done = dict.fromkeys(["time", "rules", "quotas", "users", "store", "schemas"], 1)
-    _show(done | {"topics": topics, "groups": groups})
+    counts = dict.fromkeys(["partitions", "replication_factor", "offsets", "bytes"], 1)
+    topic = partial(RestoredTopic, source="old", source_id="", ranges=[], groups=groups, **counts)
+    topics = [topic(topic=f"new{number}") for number in range(50)]
+    others = dict.fromkeys(RestoreResult.__struct_fields__, 1)
+    _show(RestoreResult(**others | {"topics": topics, "groups": groups}))
     printed = capsys.readouterr().out
-    assert all(each["topic"] in printed for each in topics) and ", ".join(groups) in printed
+    assert all(each.topic in printed for each in topics) and ", ".join(groups) in printed
 
 
 def test_a_change_is_named_with_all_its_values():
