@@ -129,6 +129,7 @@ class KafkaSession:
         "_buffered",
         "_connected_us",
         "_is_in_use",
+        "_names_software",
         "_consuming",
         "_counters",
         "_delayed",
@@ -224,7 +225,7 @@ class KafkaSession:
         self._requests = self._received_bytes = self._sent_bytes = 0
         self.connection_id = connection_id
         self._connected_us = services.reactor.now_us()
-        self._is_in_use = False
+        self._is_in_use = self._names_software = False
         self.peer = peer
         self.address = peer.rpartition(":")[0]
         self._meter = ConnectionMeter(services.client_traffic, self.address)
@@ -581,6 +582,7 @@ class KafkaSession:
         usage.bytes_in += SIZE_BYTES + size
         if type(body) is api_versions.ApiVersionsRequest:
             meter.name_software(body.client_software_name, body.client_software_version)
+            self._names_software = bool(body.client_software_name)
         context = RequestContext(
             self.principal,
             self.listener,
@@ -595,6 +597,7 @@ class KafkaSession:
             usage,
             self._connected_us,
             self._is_in_use,
+            self._names_software,
         )
         self._requests += 1
         counters = self._counters.of(api.key)

@@ -297,6 +297,21 @@ async def kafkajs_commits_at_each_new_coordinator(world):
         await world.next(commits=True)
 
 
+async def a_client_that_names_its_software_is_not_taken_for_kafkajs(world):
+    """A wrong guess of FindCoordinator may have brought its last EndTxn to this connection."""
+    successor = world.follower(TRANSACTION_STATE)
+    dead = await world.connect(successor)
+    named = wire.api_versions.ApiVersionsRequest(
+        client_software_name="sarama", client_software_version="1"
+    )
+    await dead.request(named, 3, 30)
+    await world.look_up(dead)
+    await world.next(commits=True)
+    await world.move(TRANSACTION_STATE, successor)
+    assert not await world.ends(dead)
+    assert await world.ends(await world.connect(successor))
+
+
 async def kafkajs_commits_at_a_restarted_coordinator_that_has_the_role_again(world):
     former = world.leader(TRANSACTION_STATE)
     await world.restart(former)

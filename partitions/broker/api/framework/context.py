@@ -40,6 +40,8 @@ class RequestContext(NamedTuple):
     """The monotonic time at which the connection was accepted."""
     is_in_use: bool = False
     """Whether the connection has brought a Produce, Metadata or FindCoordinator request."""
+    names_software: bool = False
+    """Whether the client has named its library on the connection (KIP-511)."""
 
 
 def guarded[**P](context: RequestContext, callback: Callable[P, None]) -> Callable[P, None]:
