@@ -54,6 +54,7 @@ class Condition:
         )
         self._names = [[name] for name in path]
         self._dotted_names = [_joined(path[at : at + _NAME_PARTS_MAX]) for at in range(len(path))]
+        self._longer_names = [(each[0], set(each[1:])) for each in self._dotted_names[:-1]]
         self.members = self._dotted_names[0] if path else [""]
         """The members of the document in which the path can begin, or "" for the whole."""
 
@@ -69,10 +70,22 @@ class Condition:
         else:
             if not isinstance(node, _CONTAINERS):  # Most paths lead to one value, past no list.
                 return self._test(node) != self._is_negated
+        if not isinstance(node, list) and not self._meets_dotted_name(document):
+            return False
         values = self._values(node, depth, self._names) if isinstance(node, list) else []
         if not values and len(self._path) > 1:
             values = self._values(document, 0, self._dotted_names)
         return bool(values) and any(map(self._test, values)) != self._is_negated
+
+    def _meets_dotted_name(self, node: object) -> bool:
+        """Return whether an object on the path has a member whose name is several of its parts."""
+        for name, longer in self._longer_names:
+            if not isinstance(node, dict):
+                break
+            if not node.keys().isdisjoint(longer):
+                return True
+            node = node.get(name)
+        return False
 
     def _values(self, start: object, depth: int, names: list[list[str]]) -> list[object]:
         """Return the scalar values at the rest of the path, after `depth` names. This avoids
