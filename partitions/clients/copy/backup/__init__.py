@@ -20,6 +20,7 @@ Start reading at `layout`, then `repository`, `decisions`, `target` and `pruning
     format    layout (keys and contents), repository (requests to the object store),
               history (finds recovery points), decisions, encryption, packed (compact lists)
     create    writer (the copier), target, cycles (announces and publishes), points, files,
+              resuming (where each partition continues),
               audit (looks for lost segments), tail (reads the end of a copy back),
               gaps (what retention may have deleted between two points), cycle_result
     restore   planned_points (selects recovery points), plan (offset ranges), source (reads them),

@@ -12,7 +12,7 @@ from partitions.clients.copy.backup import layout
 from partitions.clients.copy.backup.encryption import Passphrase
 from partitions.clients.copy.backup.layout import BackupFile
 from partitions.clients.copy.backup.repository import Repository
-from partitions.clients.copy.model import CopiedUser, CopyRefused
+from partitions.clients.copy.model import ClusterDescription, CopiedUser, CopyRefused
 
 USERS: Final = "users"
 STORE: Final = "store"
@@ -41,6 +41,18 @@ class StoreBackup(NamedTuple):
     """It was not asked whether the cluster has a key-value store."""
     is_unauthorized: bool = False
     """The user has asked for the store, but may not find out whether there is one."""
+
+    def noted_in(self, description: ClusterDescription) -> ClusterDescription:
+        """Return the description with the message about what this snapshot leaves out."""
+        if not self.omitted:
+            return description
+        description = replace(description, omitted=[*description.omitted, self.omitted])
+        if self.has_failed:
+            description = replace(description, denied=[*description.denied, self.omitted])
+        if self.is_unauthorized:
+            unauthorized = [*description.unauthorized, self.omitted]
+            description = replace(description, unauthorized=unauthorized)
+        return description
 
 
 ReadStore = Callable[[], Awaitable[StoreBackup]]

@@ -5,13 +5,15 @@ and replays of dead letters delete such records routinely. But groups that keep 
 what retention deletes. The two differ in that retention keeps records for its whole time or size.
 """
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections import Counter
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import cache
 from math import inf
 
 from partitions.clients.copy.backup.layout import RecoveryPoint
 from partitions.clients.copy.backup.points import first_ends_of, positions_of
 from partitions.clients.copy.model import (
+    ClusterDescription,
     CopyFault,
     CopyFaultKind,
     OffsetSpan,
@@ -26,6 +28,53 @@ SizesOf = Callable[
 ]
 """Returns the bytes that the source has of partitions, given the offsets that are copied. One that
 is absent from the result may have any size."""
+MeasureBytes = Callable[[Collection[SourcePartition]], Awaitable[dict[SourcePartition, float]]]
+"""Asks the source how many bytes it has of these partitions."""
+
+
+class GapFinder:
+    """Follows the cycles of one backup process, to find the gaps before each recovery point."""
+
+    def __init__(self) -> None:
+        self.unreported: list[CopyFault] = []
+        """The gaps before this process's points. The caller removes those that it has reported."""
+        self.measure_bytes: MeasureBytes | None = None
+        self._spans: Mapping[SourcePartition, OffsetSpan | None] = {}
+        self._bytes = Counter[SourcePartition]()
+        """What was stored of each partition since the last recovery point."""
+
+    def begin(self, description: ClusterDescription) -> None:
+        """Remember which offsets the source has at the start of a cycle."""
+        self._spans = {at: span for topic in description.topics for at, span in topic.spans()}
+
+    def count_stored(self, partition: SourcePartition, size: int) -> None:
+        """Count the bytes of a segment that was stored."""
+        self._bytes[partition] += size
+
+    async def between(
+        self, before: RecoveryPoint | None, after: RecoveryPoint, now_ms: int
+    ) -> list[CopyFault]:
+        """Return the gaps between the last point, if there is one, and the cycle's."""
+        return await retention_gaps(before, after, now_ms, self._sizes_of) if before else []
+
+    def published(self, gaps: list[CopyFault]) -> None:
+        """End a cycle whose point was stored with these gaps."""
+        self.unreported += gaps
+        self._bytes.clear()
+
+    async def _sizes_of(
+        self, copies: Mapping[SourcePartition, OffsetSpan]
+    ) -> dict[SourcePartition, float]:
+        """Return the bytes that the source has of partitions whose copies have just skipped ahead.
+        The source is asked about a copy that is unfinished, or was overtaken entirely."""
+        sizes: dict[SourcePartition, float] = {}
+        for partition, copied in copies.items():
+            span = self._spans.get(partition)
+            if span is None or span.start == span.end or copied.start < span.end <= copied.end:
+                sizes[partition] = self._bytes[partition]
+        if self.measure_bytes and (unknown := [each for each in copies if each not in sizes]):
+            sizes |= await self.measure_bytes(unknown)
+        return sizes
 
 
 async def retention_gaps(

@@ -71,7 +71,7 @@ class BackupWriter(Copier):
             source, target, network=network, bytes_per_second=bytes_per_second, phase=source.phase
         )
         target.phase = source.phase
-        target.measure_bytes = source.measure_bytes
+        target.gaps.measure_bytes = source.measure_bytes
         self.target = target
         self._cluster = source
         self._cluster_id = cluster_id
@@ -100,14 +100,14 @@ class BackupWriter(Copier):
 
     async def _cycle(self) -> CopyCycle:
         bytes_before, damage_before = self.progress.bytes, len(self.target.cycles.damage)
-        gaps_before = len(self.target.gaps)
+        gaps_before = len(self.target.gaps.unreported)
         try:
             done = await self._published()
             if self.target.is_full and done.is_finished:
                 done = await self._handed_over(done)
         finally:
             self.progress.faults += len(self.target.cycles.damage) - damage_before
-            self.progress.faults += len(self.target.gaps) - gaps_before
+            self.progress.faults += len(self.target.gaps.unreported) - gaps_before
         return done._replace(bytes=self.progress.bytes - bytes_before)
 
     async def _published(self) -> CopyCycle:
@@ -164,7 +164,7 @@ class BackupWriter(Copier):
         cycles, description = self.target.cycles, done.description
         point = cycles.point if done.is_finished else None
         damage, cycles.damage = cycles.damage, []
-        gaps, self.target.gaps = self.target.gaps, []
+        gaps, self.target.gaps.unreported = self.target.gaps.unreported, []
         names = [topic.name for topic in description.topics]
         names += [*description.left_out, *description.unreadable]
         notices = [*done.notices, *[str(fault) for fault in done.faults if fault.is_cured]]

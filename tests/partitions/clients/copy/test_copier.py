@@ -7,7 +7,7 @@ from partitions.clients.copy.backup import layout, plan, saved_schemas
 from partitions.clients.copy.backup.cycles import BackupCycles
 from partitions.clients.copy.backup.files import FileWriter
 from partitions.clients.copy.backup.restore import BackupRestore
-from partitions.clients.copy.backup.target import BackupTarget
+from partitions.clients.copy.backup.resuming import BackupResumer
 from partitions.clients.copy.cluster import describing, schemas, settings
 from partitions.clients.copy.cluster.source import ClusterSource
 from partitions.clients.copy.cluster.target import ClusterTarget
@@ -52,7 +52,7 @@ MUTANTS = [
     (ClusterSource._compared, "== at.last_batch", "", "a_truncated_source_stops"),
     (Copier._skips_ahead, "task.is_new and task.anew", "True", "retention_that_overtakes"),
     (may_lack_tombstones, ">= kept_ms", "< 0", "a_missed_tombstone"),
-    (BackupTarget._resumed, "if not segment.key:", "if True:", "a_killed_backup"),
+    (BackupResumer._resumed, "if not segment.key:", "if True:", "a_killed_backup"),
     (BackupCycles.claim, "if keys != [own]:", "if False:", "another_clusters"),
     (FileWriter._put, "if is_secret:", "if False:", "all_else"),
     (layout.is_intact, "== checksum(data)", "is not None", "a_damaged_object"),

@@ -350,7 +350,7 @@ MUTANTS = [
     (MirrorTarget._deleted_copies, "if topic.name not in present", "if False", MIRROR),
     (current_broker._is_confirmed, "2 * len(confirming)", "9 * len(confirming)", WITHOUT_GROUPS),
     (points.with_earlier_state, "earlier = before.description", "earlier = doubted", BACKUP),
-    (BackupTarget.finish, "before | files", "files", BACKUP),
+    (BackupTarget._write_files, "before | files", "files", BACKUP),
     (points.with_earlier_state, " and t.name not in skipped", "", BACKUP),
     (points.make_point, "if saved.id in described:", "if False:", SELECTED_AGAIN),
 ]

@@ -9,7 +9,7 @@ from partitions.clients.copy import batches, copier
 from partitions.clients.copy.backup import expiry, history, verification
 from partitions.clients.copy.backup.loss_warnings import Accidents
 from partitions.clients.copy.backup.restore import RestoreOptions
-from partitions.clients.copy.backup.target import BackupTarget
+from partitions.clients.copy.backup.resuming import BackupResumer
 from partitions.clients.copy.cluster import describing
 from partitions.clients.copy.cluster.source import ClusterSource
 from partitions.clients.copy.mirror.expiry import expiring_early
@@ -574,7 +574,7 @@ MUTANTS = [
         "pass",
         (overtaken_first_copy, "mirror", copier.SKIPS_MAX + 1),
     ),
-    (BackupTarget.begin, "in offers[1:]", "in ()", (overtaken_later_copy, "backup", 1)),
+    (BackupResumer._first_ends, "in saved)", "in ())", (overtaken_later_copy, "backup", 1)),
     (
         MirrorTarget._record_first_ends,
         "known.get(key, end)",

@@ -256,7 +256,7 @@ MUTANTS = [
         "True",
         (rewound_during_a_cycle,),
     ),
-    (BackupTarget.begin, "self._listed.clear()", "pass", (segments_without_a_point,)),
+    (BackupTarget.begin, "self._resumer.forget_listings()", "pass", (segments_without_a_point,)),
     (Copier._leave_out_idle, "task.start < task.reading.first", "False", (undone_trim,)),
     (
         continuity.diverged,

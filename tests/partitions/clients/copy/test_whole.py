@@ -67,7 +67,7 @@ async def consumed_gap(site, settings, is_loss, is_full=False):
     for expected in ([(1, 2)] * is_loss, []):
         writer = site.process().backup(is_full=is_full)
         assert (await writer.cycle()).faults == []
-        assert [(each.start, each.end) for each in writer.target.gaps] == expected, "gap"
+        assert [(each.start, each.end) for each in writer.target.gaps.unreported] == expected, "gap"
         assert writer.progress.faults == len(expected)
         await prune(site)
         found = await verify(site)
@@ -130,7 +130,7 @@ def test_a_deletion_that_overtakes_the_copy_is_judged_by_what_the_source_keeps(
 
         writer._describe = describe_and_purge
         assert (await writer.cycle()).faults == []
-        assert len(writer.target.gaps) == is_loss
+        assert len(writer.target.gaps.unreported) == is_loss
 
     tell(story)
 

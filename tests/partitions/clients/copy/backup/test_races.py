@@ -6,7 +6,7 @@ import pytest
 
 from partitions.clients.copy.backup import pruning
 from partitions.clients.copy.backup.cycles import BackupCycles
-from partitions.clients.copy.backup.target import BackupTarget
+from partitions.clients.copy.backup.resuming import BackupResumer
 from tests.kits.clients.copies import mutate
 from tests.kits.soak import first
 from tests.partitions.clients.copy.backup.races import run_seed
@@ -31,7 +31,7 @@ MUTANTS = {
     ),
     "files outlive their point": (BackupCycles._check, "if has_old_files", "if False", "lost file"),
     "cycles are not announced": (BackupCycles.announce, "*markers, ", "", "stale"),
-    "a replaced copy is continued": (BackupTarget._is_usable, "max(full,", "max(0,", "full"),
+    "a replaced copy is continued": (BackupResumer._is_usable, "max(full,", "max(0,", "full"),
     "a full copy is not handed over": (
         BackupCycles.hand_over,
         "return own",
