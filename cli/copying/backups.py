@@ -10,7 +10,7 @@ from typing import Final
 from cli.copying import running
 from cli.copying.objects import BackupLocation, open_objects
 from cli.copying.scratch import ScratchFile
-from cli.copying.store import BrokersStore, StoreAccess
+from cli.copying.store import BrokersStore, StoreAccess, StoreRestore
 from partitions.clients.copy.backup import history, layout, pruning, verification
 from partitions.clients.copy.backup.cycle_result import BackupResult
 from partitions.clients.copy.backup.decisions import DecisionLog
@@ -284,7 +284,7 @@ async def restore(
         options = dataclasses.replace(
             options, credentials=_credentials(cluster), matching=_matching
         )
-        present = None if store.is_left_out else BrokersStore(client, store)
+        present = None if store.is_left_out else StoreRestore(client, store, options.passphrase)
         work = BackupRestore(_repository(location), client, choice, options, present)
         try:
             progress = running.tell_progress(work.sentence)

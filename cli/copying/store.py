@@ -1,8 +1,8 @@
 """Saves the brokers' key-value store to a backup, and restores it. The store has its own port,
 which the brokers' settings name."""
 
-from collections.abc import Awaitable, Callable, Mapping
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from ipaddress import ip_address
 from math import inf
@@ -11,11 +11,19 @@ from typing import Any, Final
 import trio
 
 from metadata.store import snapshots
-from metadata.store.errors import LoginRequired, StoreError, Unavailable
+from metadata.store.errors import (
+    LoginFailed,
+    LoginRequired,
+    PermissionDenied,
+    StoreError,
+    Unavailable,
+)
 from metadata.store.host import copying
 from metadata.store.host.client import RemoteStore, connect
 from metadata.store.state.machine import StoreMachine
+from partitions.clients.copy.backup.encryption import Passphrase
 from partitions.clients.copy.backup.files import STORE_USERS_LEFT_OUT, StoreBackup
+from partitions.clients.copy.backup.writer import cluster_id_of
 from partitions.clients.kafka import Address, Client, ClientError, configs
 from partitions.clients.tools.errors import Failed, Invalid
 from partitions.protocol.errors import ErrorCode
@@ -31,6 +39,7 @@ _MAY_NOT_ASK: Final = (
     "this user may not ask whether there is a key-value store: it needs DESCRIBE_CONFIGS on the "
     "cluster"
 )
+_NOT_ADMITTED: Final = (LoginRequired, LoginFailed, PermissionDenied)
 _SOURCE_ADVICE: Final = (
     "give its address with --store, which also uses QUORATE_META_SECRET, QUORATE_META_CACERT and "
     "QUORATE_META_USER, or leave it out with --no-store"
@@ -56,8 +65,8 @@ class StoreAccess:
 
 
 class BrokersStore:
-    """Takes and loads snapshots of the key-value store in the cluster that a Kafka client is
-    connected to."""
+    """Reaches the key-value store in the cluster that a Kafka client is connected to, and takes its
+    snapshots."""
 
     def __init__(
         self,
@@ -77,7 +86,7 @@ class BrokersStore:
         self._last: tuple[int, float, StoreBackup] = (-1, -inf, StoreBackup())
         """Caches the last snapshot as (revision, time taken, snapshot)."""
 
-    async def _addresses(self) -> list[Address]:
+    async def addresses(self) -> list[Address]:
         """Return the key-value store's addresses, which are empty if the brokers serve no store."""
         if self._access.addresses:
             return list(self._access.addresses)
@@ -98,15 +107,15 @@ class BrokersStore:
             raise failed[0]
         return found
 
-    async def _using[T](self, work: Callable[[RemoteStore], Awaitable[T]]) -> T | None:
+    async def using[T](self, work: Callable[[RemoteStore], Awaitable[T]], **login: str) -> T | None:
         """Connect to the key-value store and return the result of `work`, or None if the cluster
-        has no store. Raises StoreError and ClientError."""
-        if not (addresses := await self._addresses()):
+        has no store. A `login` replaces the configured one. Raises StoreError and ClientError."""
+        if not (addresses := await self.addresses()):
             return None
         cluster_id, timeout_s = (await self._client.metadata([])).cluster_id, self._client.timeout_s
         try:
             async with connect(
-                *map(str, addresses), timeout=timeout_s, **self._access.credentials
+                *map(str, addresses), timeout=timeout_s, **{**self._access.credentials, **login}
             ) as store:
                 with trio.CancelScope() as scope:
                     store.on_unreachable = scope.cancel
@@ -128,7 +137,7 @@ class BrokersStore:
         if self._access.is_left_out:
             return StoreBackup(is_left_out=True)
         try:
-            return await self._using(self._snapshot) or StoreBackup()
+            return await self.using(self._snapshot) or StoreBackup()
         except ClientError as error:
             if error.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
                 return StoreBackup(
@@ -165,7 +174,7 @@ class BrokersStore:
     async def left_behind(self) -> list[str]:
         """Return a message if the store has keys, which no mirror copies, or may have some."""
         try:
-            count = await self._using(lambda store: store.count())
+            count = await self.using(lambda store: store.count())
         except (ClientError, StoreError, Invalid) as error:
             denied = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
             if isinstance(error, ClientError) and error.code is denied:
@@ -179,14 +188,26 @@ class BrokersStore:
             "URL`, or give --no-store"
         ]
 
+
+class StoreRestore:
+    """Loads a snapshot into the brokers' key-value store, as the restore's `RestoredStore`. Methods
+    raise Failed."""
+
+    def __init__(self, client: Client, access: StoreAccess, passphrase: Passphrase | None) -> None:
+        self._client = client
+        self._store = BrokersStore(client, access)
+        self._bump_revision = access.bump_revision
+        self._passphrase = passphrase
+        self._password = ""
+
     async def is_needed_for(self, data: bytes) -> bool:
         """Return False if the snapshot `data` is empty, and the cluster serves no store."""
-        return not copying.is_empty(read_snapshot(data)) or bool(await self._addresses())
+        return not copying.is_empty(read_snapshot(data)) or bool(await self._store.addresses())
 
     async def check(self, data: bytes) -> None:
-        """Raise Failed unless the cluster has a reachable key-value store into which a snapshot can
-        be loaded."""
-        await self._required(lambda store: store.leases())
+        """Check that the cluster has a reachable store into which a snapshot can be loaded."""
+        with _explained():
+            await self._run(read_snapshot(data), lambda store: store.leases())
 
     async def check_protection(self, data: bytes, *, needs_login: bool) -> None:
         """Raise Failed if the keys of the snapshot `data` needed a login, and would not after the
@@ -194,51 +215,76 @@ class BrokersStore:
         saved = read_snapshot(data)
         if not (needs_login or saved.auth.enabled):
             return
-        if not await self._required(lambda store: copying.will_need_login(store, saved)):
-            why = "this store has another user root" if saved.auth.enabled else _NO_USERS
-            raise Failed(
-                f"the backup's keys needed a login, and would be open to everybody: {why}",
-                "first enable authentication in this store, and give its root in "
-                "QUORATE_META_USER; or add --no-store, or --allow-unprotected",
-            )
+        with _explained():
+            if await self._run(saved, lambda store: copying.will_need_login(store, saved)):
+                return
+        why = "this store has another user root" if saved.auth.enabled else _NO_USERS
+        raise Failed(
+            f"the backup's keys needed a login, and would be open to everybody: {why}",
+            "first enable authentication in this store, and give its root in QUORATE_META_USER; "
+            "or add --no-store, or --allow-unprotected",
+        )
 
     async def load(self, data: bytes, differs: Callable[[str], None]) -> None:
-        """Add the contents of a snapshot to the key-value store, and call `differs` for each
-        difference. Raises Failed."""
+        """Protect the store like the snapshot `data`, and then add the snapshot's contents."""
         saved = read_snapshot(data)
 
         async def work(store: RemoteStore) -> bool:
-            await copying.skip_revisions(store, saved, self._access.bump_revision, differs)
+            await copying.enable_auth(store, saved, self._password, differs)
+            await copying.skip_revisions(store, saved, self._bump_revision, differs)
             await copying.load(store, saved, differs)
             return True
 
-        await self._required(work)
+        with _explained():
+            await self._run(saved, work)
 
     async def finish(self, data: bytes, differs: Callable[[str], None]) -> None:
-        """Turn on authentication in the cluster's key-value store, if it was on in the backup's
-        snapshot `data`. Raises Failed."""
+        """Remove the user that has loaded the keys of a protected store."""
         saved = read_snapshot(data)
 
         async def work(store: RemoteStore) -> bool:
-            await copying.enable_auth(store, saved, differs)
+            # An attempt of 0.13.0 enabled authentication only at this step.
+            await copying.enable_auth(store, saved, self._password, differs)
+            await copying.sign_off(store)
             return True
 
-        try:
-            await self._required(work)
-        except Failed as error:
-            if not isinstance(error.__cause__, LoginRequired):  # An earlier run has done it.
-                raise
+        # If not even that user is admitted, an earlier request has removed it.
+        if saved.auth.enabled:
+            with _explained(), suppress(*_NOT_ADMITTED):
+                await self._run(saved, work)
 
-    async def _required[T](self, work: Callable[[RemoteStore], Awaitable[T]]) -> T:
-        try:
-            if (result := await self._using(work)) is None:
-                raise Failed(
-                    "the backup has a key-value store, and these brokers serve none",
-                    f"set {LISTENER}, or use --no-store",
-                )
-        except StoreError as error:
-            raise Failed(f"the key-value store cannot be written: {error}", _ADVICE) from error
+    async def _run[T](self, saved: StoreMachine, work: Callable[[RemoteStore], Awaitable[T]]) -> T:
+        login = await self._login() if saved.auth.enabled else {}
+        if (result := await self._store.using(work, **login)) is None:
+            raise Failed(
+                "the backup has a key-value store, and these brokers serve none",
+                f"set {LISTENER}, or use --no-store",
+            )
         return result
+
+    async def _login(self) -> dict[str, str]:
+        """Return the login for restoring a protected store. It is empty if the store needs one
+        already, and admits the configured one as root. Raises StoreError."""
+        if not self._password:
+            assert self._passphrase is not None, "a snapshot with users is encrypted"
+            # A repeated command derives the same password, and so can go on after an interruption.
+            self._password = self._passphrase.password_for(await cluster_id_of(self._client))
+        own = {"user": copying.RESTORER, "password": self._password}
+        try:
+            return {} if await self._store.using(RemoteStore.auth_enabled) else own
+        except _NOT_ADMITTED:
+            with suppress(LoginFailed):
+                await self._store.using(RemoteStore.auth_enabled, **own)
+                return own
+            raise
+
+
+@contextmanager
+def _explained() -> Iterator[None]:
+    try:
+        yield
+    except StoreError as error:
+        raise Failed(f"the key-value store cannot be written: {error}", _ADVICE) from error
 
 
 def read_snapshot(data: bytes) -> StoreMachine:

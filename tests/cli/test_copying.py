@@ -122,7 +122,7 @@ def test_a_point_that_a_transaction_has_cut_short_is_not_listed_as_ok(quorate, t
 
 
 def test_a_promotion_says_how_to_copy_the_keys_from_the_source(monkeypatch):
-    monkeypatch.setattr(BrokersStore, "_using", AsyncMock(side_effect=[0, 2]))
+    monkeypatch.setattr(BrokersStore, "using", AsyncMock(side_effect=[0, 2]))
     store = BrokersStore(None, StoreAccess())
     assert trio.run(store.left_behind) == []
     [text] = trio.run(store.left_behind)

@@ -4,6 +4,9 @@ This is how a backup gets into the store inside Kafka brokers, which, unlike an 
 cannot be created from a snapshot file. The keys, leases, users and roles are written with ordinary
 requests, so the keys get new revisions and versions. `skip_revisions` first puts those above all
 that the saved store can have reached.
+
+If the saved store needed a login, `enable_auth` comes before any key. The copy knows only the hash
+of root's password, so it goes on as a user of its own, until `sign_off`.
 """
 
 import time
@@ -26,6 +29,8 @@ from metadata.store.values import KeyValue, key_values
 
 TRANSACTION_KEYS: Final = 50
 TRANSACTION_BYTES: Final = 256 * 1024
+RESTORER: Final = "quorate-restore"
+"""The temporary user, with the role root, that loads the keys of a protected store."""
 
 
 async def snapshot_of(store: Store) -> bytes:
@@ -71,8 +76,7 @@ async def load(store: Store, saved: StoreMachine, differs: Callable[[str], None]
     """Add the saved leases, keys, roles and users that `store` lacks. Raises StoreError.
 
     Nothing is overwritten: `differs` gets a sentence about whatever exists with other values. After
-    an interruption, call this again to continue. Call `enable_auth` only afterwards, because it may
-    lock the caller out.
+    an interruption, call this again to continue. Call `enable_auth` first.
     """
     present = {each.id for each in await store.leases()}
     for lease, ttl in saved.keys.leases.captured():
@@ -132,6 +136,8 @@ async def _load_roles(store: Store, auth: Auth, differs: Callable[[str], None]) 
         if role not in roles:
             await store._write(ChangeAuth(changes.ADD_ROLE, role=role))
         there = {(each.key, each.end): each.access for each in await store.permissions(role)}
+        if role == changes.ROOT:  # It may always do everything, and is described like that.
+            there = {}
         wanted = {(each.key, each.end): changes.ACCESSES[each.access] for each in grants}
         if not there.items() <= wanted.items():
             differs(f"the key-value store keeps its own role {role}")
@@ -146,6 +152,8 @@ async def _load_users(store: Store, auth: Auth, differs: Callable[[str], None]) 
     roles."""
     present = await _accounts(store)
     for user, account in auth.users.items():
+        if user == RESTORER:  # The saved store was itself being restored.
+            continue
         if user not in present:
             await store._write(ChangeAuth(changes.ADD_USER, user, password=account.password))
         elif not _is_copy(present[user], account):
@@ -155,20 +163,35 @@ async def _load_users(store: Store, auth: Auth, differs: Callable[[str], None]) 
             await store.grant_role(user, role)
 
 
-async def enable_auth(store: Store, saved: StoreMachine, differs: Callable[[str], None]) -> None:
-    """Enable authentication if the saved store had it, and the user root is the saved one. Call
-    this after `load`. Raises StoreError."""
-    if saved.auth.enabled and not await store.auth_enabled():
-        root = (await _accounts(store)).get(changes.ROOT)
-        if root is not None and _is_copy(root, saved.auth.users[changes.ROOT]):
-            await store.enable_auth()
-        else:
-            differs("the key-value store's authentication stays disabled")
+async def enable_auth(
+    store: Store, saved: StoreMachine, password: str, differs: Callable[[str], None]
+) -> None:
+    """Enable authentication if the saved store had it, and the user root is absent or the saved
+    one. The caller can then log in as RESTORER, with `password`. Raises StoreError."""
+    if not saved.auth.enabled or await store.auth_enabled():
+        return
+    if not await will_need_login(store, saved):
+        differs("the key-value store's authentication stays disabled")
+        return
+    await sign_off(store)  # An interrupted copy may have used another password.
+    await store.add_user(RESTORER, password)
+    await store.grant_role(RESTORER, changes.ROOT)
+    if changes.ROOT not in await store.users():
+        root = saved.auth.users[changes.ROOT]
+        await store._write(ChangeAuth(changes.ADD_USER, changes.ROOT, password=root.password))
+    await store.grant_role(changes.ROOT, changes.ROOT)
+    await store.enable_auth()
+
+
+async def sign_off(store: Store) -> None:
+    """Remove the user RESTORER, if it exists. Raises StoreError."""
+    if RESTORER in await store.users():
+        await store.remove_user(RESTORER)
 
 
 async def will_need_login(store: Store, saved: StoreMachine) -> bool:
-    """Return whether `store` will have authentication enabled after `load` and `enable_auth`.
-    Raises StoreError."""
+    """Return whether `store` will have authentication enabled after `enable_auth`. Raises
+    StoreError."""
     if await store.auth_enabled():
         return True
     if not saved.auth.enabled:

@@ -39,6 +39,11 @@ class Passphrase:
             self._keys = {(secret, salt): Scrypt(salt, 32, **COST).derive(secret)}
         return AESGCM(self._keys[secret, salt])
 
+    def password_for(self, purpose: str) -> str:
+        """Derive a password that is always the same for this passphrase and `purpose`, and from
+        which the passphrase is as hard to guess as from an encrypted file."""
+        return Scrypt(f"password for {purpose}".encode(), 32, **COST).derive(self._secrets[0]).hex()
+
     def encrypt(self, plain: bytes) -> bytes:
         """Return MAGIC, the salt, the nonce, and the ciphertext with its authentication tag,
         concatenated."""

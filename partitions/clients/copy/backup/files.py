@@ -73,7 +73,8 @@ class RestoredStore(Protocol):
         says so for a snapshot without its users."""
 
     async def load(self, data: bytes, differs: Callable[[str], None]) -> None:
-        """Add the saved keys, leases, users and roles. A repeated call continues the last one."""
+        """Enable authentication if the saved store had it, and only then add its keys, leases,
+        users and roles. A repeated call continues the last one."""
 
     async def finish(self, data: bytes, differs: Callable[[str], None]) -> None:
         """End the restore's access to the store. After that, only this call may be repeated."""

@@ -14,6 +14,7 @@ async def test_what_is_missing_is_added_and_nothing_is_overwritten(tmp_path):
             await old.put(f"key/{number}", "old")
         await old.put("held", "1", lease=(lease := await old.grant(600)))
         await old.add_role("readers")
+        await old.add_role("root")
         await old.grant_permission("readers", "read", prefix="key/")
         for user, role in (("root", "root"), ("alice", "readers")):
             await old.add_user(user, "secret")
@@ -37,7 +38,9 @@ async def test_what_is_missing_is_added_and_nothing_is_overwritten(tmp_path):
         revision = (await new.status()).revision
         await copying.load(new, snapshots.read(data), differences.append)
         assert (await new.status()).revision == revision and len({*differences}) == 1
-        await copying.enable_auth(new, snapshots.read(data), differences.append)
+        await copying.enable_auth(new, snapshots.read(data), "temporary", differences.append)
+        await copying.sign_off(new)
+        assert await new.users() == ["alice", "root"] and len({*differences}) == 1
         assert (await new.get("held")).lease == lease and await new.auth_enabled()
         assert await copying.will_need_login(new, stripped)
         async with connect(second, user="alice", password="secret") as alice:
