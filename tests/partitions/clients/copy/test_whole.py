@@ -1,7 +1,10 @@
 """Backups, prunes and promotions know what they lack, and give no false alarm."""
 
 import pytest
+import trio
 
+from metadata.store.host.copying import without_users
+from metadata.store.state.machine import StoreMachine
 from partitions.clients.copy.backup import (
     gaps,
     holdings,
@@ -243,6 +246,12 @@ def test_the_last_copy_of_the_acls_stays():
 SAVED, LEFT_OUT, ABSENT = StoreBackup(b"keys"), StoreBackup(is_left_out=True), StoreBackup()
 
 
+def without_keys(revision):
+    machine = StoreMachine()
+    machine.keys.revision = revision
+    return StoreBackup(trio.run(without_users, machine))
+
+
 @pytest.mark.parametrize(
     ("history", "kept"),
     [
@@ -250,6 +259,8 @@ SAVED, LEFT_OUT, ABSENT = StoreBackup(b"keys"), StoreBackup(is_left_out=True), S
         ([SAVED, LEFT_OUT, SAVED], 1),
         ([SAVED, ABSENT, LEFT_OUT], 1),
         ([SAVED, ABSENT], 1),
+        ([without_keys(1), LEFT_OUT], 1),
+        ([without_keys(3), LEFT_OUT], 2),
     ],
 )
 def test_the_store_stays_unless_a_later_backup_has_looked_for_it(history, kept):
