@@ -9,7 +9,13 @@ from confluent_kafka import KafkaException
 from partitions.broker.security.ldap_server import ENTRIES_MAX, LdapServer
 from partitions.broker.security.sasl.exchange import NotReady, SaslFailed
 from partitions.broker.security.sasl.ldap_entries import LdapSearch, by_dn, by_search
-from tests.kits.live.directory_server import NEEDED, SLAPD, DirectoryServer, directory_server
+from tests.kits.live.directory_server import (
+    FAILURES_MAX,
+    NEEDED,
+    SLAPD,
+    DirectoryServer,
+    directory_server,
+)
 from tests.kits.live.sasl_broker import sasl_broker
 from tests.kits.live.waiting import wait_for
 from tests.live.logins import PATIENCE_S, confluent, with_aiokafka, with_kafka_python
@@ -63,6 +69,19 @@ def test_searches(directory: DirectoryServer) -> None:
     assert server.search(LdapSearch(BASE, "(uid={})"), "alice") == [], (
         "anonymous clients see nothing"
     )
+
+
+def test_a_disabled_account_is_gone_and_a_locked_one_is_not(directory: DirectoryServer) -> None:
+    server = LdapServer(directory.plain, None, start_tls=False)
+    search = LdapSearch(BASE, "(uid={})", ACCOUNT, "searcher")
+    assert server.search(search, "gone") == server.values(search, "gone", "memberOf") == []
+    assert not server.bind_again(ALICE.replace("alice", "gone"), b"right", search)
+    assert not server.bind_again(ALICE, b"a former password", search)
+    for _ in range(FAILURES_MAX):
+        server.bind(ALICE, b"wrong")
+    assert not server.bind(ALICE, b"right")
+    assert server.search(search, "alice") == [ALICE]
+    assert server.bind_again(ALICE, b"right", search)
 
 
 def test_names_and_filters_as_directories_have_them(directory: DirectoryServer) -> None:

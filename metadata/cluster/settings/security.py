@@ -267,8 +267,8 @@ LDAP: Final = (
     ConfigDef(
         "sasl.plain.ldap.bind.dn",
         string(None, _DN),
-        "The DN with which the broker binds to the LDAP server to search for users. Not set: it "
-        "searches anonymously.",
+        "The DN with which the broker binds to the LDAP server to search for users, or to see "
+        "whether an account is locked. Not set: it searches anonymously.",
         kafka=False,
     ),
     ConfigDef(

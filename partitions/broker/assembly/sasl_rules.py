@@ -22,6 +22,7 @@ from partitions.broker.security.sasl.gssapi import GssapiExchange
 from partitions.broker.security.sasl.ldap import LdapExchange, LdapUsers
 from partitions.broker.security.sasl.ldap_entries import (
     LdapSearch,
+    again_by_dn,
     by_dn,
     by_search,
     group_search,
@@ -128,7 +129,8 @@ def _ldap(settings: BrokerSettings, listener: str, reactor: Reactor) -> EnabledM
         groups_of = group_search(server, search, attribute, JavaPattern(pattern))
         source = f"the LDAP attribute {attribute.lower()} with the pattern {pattern}"
     find = user_search(server, search) if value("dn") is None else None
-    users = LdapUsers(check, reactor.now_us, key, groups_of, find)
+    may_stay = None if find else again_by_dn(server, value("dn"), search)
+    users = LdapUsers(check, reactor.now_us, key, groups_of, find, may_stay)
     return EnabledMechanism(lambda: LdapExchange(users), group_source=source)
 
 

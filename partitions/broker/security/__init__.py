@@ -4,7 +4,7 @@
   clusters that only their network protects. `acls` implements Kafka's ACLs.
 - `sasl` authenticates connections. `certificates` derives principals from client certificates.
 - `ldap_server` and `kerberos` check credentials and block, so the broker runs them in threads. The
-  other modules do no I/O.
+  other modules do no I/O. `ldap_accounts` tells a disabled account from a locked one.
 - `audit` logs refusals, failed authentications and administrative requests.
 - `quotas` throttles clients and new connections.
 

@@ -18,6 +18,8 @@ SLAPD: Final = shutil.which("slapd", path="/usr/sbin:/usr/local/sbin:/usr/bin")
 SCHEMAS: Final = Path("/etc/ldap/schema")
 NEEDED: Final = "slapd is not installed: apt-get install slapd"
 READY_S: Final = 20.0
+FAILURES_MAX: Final = 100
+"""The server locks an account after this many wrong passwords in a row."""
 CONFIG: Final = """\
 include {schemas}/core.schema
 include {schemas}/cosine.schema
@@ -27,12 +29,15 @@ TLSCertificateFile {root}/server.pem
 TLSCertificateKeyFile {root}/server.pem
 allow bind_anon_cred
 moduleload memberof
+moduleload ppolicy
 database ldif
 suffix "dc=example,dc=org"
 directory {root}/data
 rootdn "cn=admin,dc=example,dc=org"
 rootpw owner
 overlay memberof
+overlay ppolicy
+ppolicy_default "cn=policy,dc=example,dc=org"
 access to * by dn.exact="cn=broker,dc=example,dc=org" read by anonymous auth
 """
 ENTRIES: Final = """\
@@ -46,6 +51,13 @@ dn: cn=broker,dc=example,dc=org
 objectClass: organizationalRole
 objectClass: simpleSecurityObject
 userPassword: searcher
+
+dn: cn=policy,dc=example,dc=org
+objectClass: organizationalRole
+objectClass: pwdPolicy
+pwdAttribute: userPassword
+pwdLockout: TRUE
+pwdMaxFailure: {failures}
 
 dn: ou=people,dc=example,dc=org
 objectClass: organizationalUnit
@@ -62,6 +74,13 @@ objectClass: inetOrgPerson
 cn: Bob
 sn: B
 userPassword: hunter2
+
+dn: uid=gone,ou=people,dc=example,dc=org
+objectClass: inetOrgPerson
+cn: Gone
+sn: G
+userPassword: right
+pwdAccountLockedTime: 000001010000Z
 
 dn: cn=Carol,ou=people,dc=example,dc=org
 objectClass: inetOrgPerson
@@ -118,7 +137,7 @@ def directory_server(root: Path) -> Iterator[DirectoryServer]:
     )
     (root / "data").mkdir()
     (root / "slapd.conf").write_text(CONFIG.format(root=root, schemas=SCHEMAS))
-    (root / "entries").write_text(ENTRIES)
+    (root / "entries").write_text(ENTRIES.format(failures=FAILURES_MAX))
     config = ["-f", str(root / "slapd.conf")]
     subprocess.run([SLAPD, "-Ta", *config, "-l", str(root / "entries")], check=True)
     with subprocess.Popen(

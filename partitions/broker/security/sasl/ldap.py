@@ -25,6 +25,7 @@ REMEMBERED_US: Final = 30_000_000
 """An accepted password is cached for this long, so that many clients can connect at once without
 flooding the LDAP server."""
 REMEMBERED_MAX: Final = 10_000
+REFUSED: Final = "the LDAP server refuses the user or password"
 
 
 class LdapUsers:
@@ -37,10 +38,13 @@ class LdapUsers:
         key: bytes,
         groups_of: GroupSearch | None = None,
         find: UserSearch | None = None,
+        may_stay: Check | None = None,
     ) -> None:
         """`key` is a random secret, with which the cached passwords are hashed. Groups are never
         cached, so that a user who has left one loses its rights at the next authentication.
-        `find` is None if the broker does not search for users."""
+        `find` is None if the broker does not search for users. Then `may_stay`, or else `is_right`,
+        checks the connected ones."""
+        self._may_stay = may_stay or is_right
         self._find = find
         self._is_right = is_right
         self._groups_of = groups_of
@@ -65,7 +69,7 @@ class LdapUsers:
         # A bind fails after a change of the password, and counts towards a lockout. So it only
         # serves as the later check if there is no search.
         if self._find is None:
-            recheck = Recheck(secret, BlockingCheck(lambda: self._ask(user, password, secret)))
+            recheck = Recheck(secret, BlockingCheck(partial(self._stays, user, password, secret)))
         else:
             recheck = Recheck((self, user), BlockingCheck(partial(self._found, self._find, user)))
         if not is_cached:
@@ -82,11 +86,17 @@ class LdapUsers:
         is_right = self._is_right(user, password)
         self._accepted.pop(secret, None)  # An accepted one goes to the end.
         if not is_right:
-            raise SaslFailed("the LDAP server refuses the user or password", user)
+            raise SaslFailed(REFUSED, user)
         self._accepted[secret] = self._now_us() + REMEMBERED_US
         if len(self._accepted) > REMEMBERED_MAX:
             self._accepted.popitem(last=False)
         return self._with_groups(user)
+
+    def _stays(self, user: str, password: bytes, secret: bytes) -> Authenticated:
+        if not self._may_stay(user, password):
+            self._accepted.pop(secret, None)
+            raise SaslFailed(REFUSED, user)
+        return Authenticated(user)
 
     def _found(self, find: UserSearch, user: str) -> Authenticated:
         if self._groups_of is None:  # Otherwise the search for the groups shows it.

@@ -6,13 +6,14 @@ import unicodedata
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
-from partitions.broker.security.sasl.exchange import UNKNOWN, SaslFailed
+from partitions.broker.security.sasl.exchange import SaslFailed
 from partitions.broker.security.sasl.user_groups import of_ldap_values
 
 if TYPE_CHECKING:
     from metadata.cluster.settings.authentication.java_regex import JavaPattern
 
 SEVERAL: Final = "the LDAP server has several entries for this user"
+ABSENT: Final = "there is no such user, or the account is disabled"
 _SPECIAL: Final = re.compile(r'[\\,+"<>;=#]')
 _OTHER_FORMS: Final = re.compile(r"[\\/={]")
 """Characters that are unsafe in a user name for a bind. With them, the server could read the name
@@ -43,8 +44,12 @@ class LdapDirectory(Protocol):
     def bind(self, dn: str, password: bytes) -> bool:
         """Return whether the server accepts this DN and password."""
 
+    def bind_again(self, dn: str, password: bytes, search: LdapSearch) -> bool:
+        """Like `bind`, but also true if the account is only locked after wrong passwords."""
+
     def search(self, search: LdapSearch, user: str) -> list[str]:
-        """Return the DNs of the entries that match the user, at most two."""
+        """Return the DNs of the entries that match the user, at most two. Here and in `values`, a
+        disabled account has no entry."""
 
     def values(self, search: LdapSearch, user: str, attribute: str) -> list[list[bytes]]:
         """Return the attribute's values in each entry that matches the user, at most two."""
@@ -56,24 +61,30 @@ def spelling(name: str) -> str:
 
 
 def by_dn(directory: LdapDirectory, template: str) -> Check:
-    """Return a password check that binds as `template` with the user's name in place of `{}`.
+    """Return a password check that binds as `template` with the user's name in place of `{}`."""
+    return lambda user, password: directory.bind(_dn(template, user), password)
 
-    The template is a DN, or an account name of Active Directory. Names must be ASCII: a server may
-    take `josé` for `jose`, and only a search shows which one exists.
+
+def again_by_dn(directory: LdapDirectory, template: str, search: LdapSearch) -> Check:
+    """Return the check of `by_dn` for a user who is connected, and whom a lock must not end."""
+    return lambda user, password: directory.bind_again(_dn(template, user), password, search)
+
+
+def _dn(template: str, user: str) -> str:
+    """Put a user's name into a DN, or into an account name of Active Directory.
+
+    Names must be ASCII: a server may take `josé` for `jose`, and only a search shows which one
+    exists.
     """
-
-    def check(user: str, password: bytes) -> bool:
-        if not user.isascii():
-            raise SaslFailed("names beyond ASCII need sasl.plain.ldap.user.search.base", user)
-        if "=" in template:
-            name = _SPECIAL.sub(lambda found: f"\\{ord(found[0]):02x}", user)  # RFC 4514
-        elif _OTHER_FORMS.search(user):
-            raise SaslFailed("the name has characters that are not supported with LDAP", user)
-        else:
-            name = user
-        return directory.bind(template.replace("{}", name), password)
-
-    return check
+    if not user.isascii():
+        raise SaslFailed("names beyond ASCII need sasl.plain.ldap.user.search.base", user)
+    if "=" in template:
+        name = _SPECIAL.sub(lambda found: f"\\{ord(found[0]):02x}", user)  # RFC 4514
+    elif _OTHER_FORMS.search(user):
+        raise SaslFailed("the name has characters that are not supported with LDAP", user)
+    else:
+        name = user
+    return template.replace("{}", name)
 
 
 def by_search(directory: LdapDirectory, search: LdapSearch) -> Check:
@@ -85,7 +96,7 @@ def by_search(directory: LdapDirectory, search: LdapSearch) -> Check:
         if len(found) == 1:
             return directory.bind(found[0], password)
         directory.bind(search.base, password)  # so that it takes as long as a wrong password
-        raise SaslFailed(SEVERAL if found else UNKNOWN, user)
+        raise SaslFailed(SEVERAL if found else ABSENT, user)
 
     return check
 
@@ -96,7 +107,7 @@ def user_search(directory: LdapDirectory, search: LdapSearch) -> UserSearch:
     def find(user: str) -> None:
         found = directory.search(search, user)
         if len(found) != 1:
-            raise SaslFailed(SEVERAL if found else UNKNOWN, user)
+            raise SaslFailed(SEVERAL if found else ABSENT, user)
 
     return find
 
@@ -109,7 +120,7 @@ def group_search(
     def groups_of(user: str) -> frozenset[str]:
         found = directory.values(search, user, attribute)
         if len(found) != 1:  # the entry has changed since its password was cached
-            raise SaslFailed(SEVERAL if found else UNKNOWN, user)
+            raise SaslFailed(SEVERAL if found else ABSENT, user)
         return of_ldap_values(found[0], pattern, user)
 
     return groups_of

@@ -59,10 +59,14 @@ class Directory:
     def __init__(self):
         self.member_of = []
         self.entries = 1
-        self.is_down = False
+        self.is_down = self.is_locked = False
         self.asked = []
 
     def bind(self, dn, password):
+        self._ask("bind")
+        return self.entries > 0 and not self.is_locked
+
+    def bind_again(self, dn, password, search):
         self._ask("bind")
         return self.entries > 0
 

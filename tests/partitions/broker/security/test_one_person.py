@@ -74,6 +74,16 @@ def test_one_question_disconnects_all_clients_of_a_removed_user(way):
 
 
 @each_way
+def test_a_lock_refuses_new_logins_and_disconnects_nobody(way):
+    broker = Broker(changes=WAYS[way])
+    client = broker.log_in_by_ldap()
+    broker.directory.is_locked = True
+    wait(broker, 2 * INTERVAL_US)
+    assert groups_of(broker.log_in_by_ldap()) == REFUSED
+    assert is_open(client)
+
+
+@each_way
 def test_an_outage_disconnects_nobody_and_slows_the_checks(way):
     broker = Broker(changes=WAYS[way])
     clients = [broker.log_in_by_ldap(user=f"user{n}") for n in range(40)]
