@@ -125,7 +125,7 @@ def read_container(config: Path | None, environment: Mapping[str, str]) -> Conta
     config = None if properties else config
     of_peers = ("peer.secret", "unsafe.open.peers")
     above = {name: text for name, text in in_file.items() if name in of_peers} | own
-    kafkas = read_variables(environment, above, host, _read, properties)
+    kafkas = read_variables(environment, above, host, _read, properties, in_file)
     if problems := kafkas.translation.problems(kafkas.spelled):
         raise Invalid(str(InvalidSettings(tuple(problems))))
     taken = set(map(_canonical, own))

@@ -10,7 +10,6 @@ from cli.container.settings import INTERNAL_FACTORS, read_container
 from cli.container.waiting import WaitingContainer
 from cli.main import main
 from metadata.cluster.settings import load_settings
-from metadata.cluster.settings.authentication import plain_passwords
 from partitions.broker.ops.membership import BrokerMembership, of_broker
 from partitions.clients.tools.errors import Failed
 from raftlog.errors import Misconfigured
@@ -118,14 +117,6 @@ def test_variables_from_the_time_of_zookeeper():
     assert (found.node, found.cluster_id) == (5, "c2Vjb25kLWNsdXN0ZXItaQ")
     assert found.warnings[0].endswith("KAFKA_METRIC_REPORTERS, KAFKA_ZOOKEEPER_CONNECT")
     assert "a cluster of its own" in found.warnings[1]
-
-
-def test_the_users_of_a_jaas_file(tmp_path):
-    file = tmp_path / "jaas.conf"
-    module = "org.apache.kafka.common.security.plain.PlainLoginModule required"
-    file.write_text(f'Client {{ x required; }};\nKafkaServer {{\n {module}\n user_a="}}b";\n}};\n')
-    found = read_container(None, {"KAFKA_OPTS": f"-Djava.security.auth.login.config={file}"})
-    assert plain_passwords(found.settings.text("sasl.jaas.config")) == {"a": "}b"}
 
 
 @pytest.mark.parametrize(

@@ -5,6 +5,7 @@ one counts. Besides, names and values such as `user_a@example.org` or `1234` nee
 """
 
 import re
+from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 PLAIN_MODULE: Final = "org.apache.kafka.common.security.plain.PlainLoginModule"
@@ -22,6 +23,7 @@ _HEAD: Final = re.compile(
 _OPTION: Final = re.compile(rf"{_GAP}({_NAME}){_GAP}=(?:(?=\s*/[/*\s]){_GAP}|\s*)({_VALUE})")
 _END: Final = re.compile(rf"{_GAP};{_GAP}")
 _ESCAPE: Final = re.compile(r"\\(?:([0-3][0-7]{2}|[0-7]{1,2})|(.))", re.DOTALL)
+_UNSAFE: Final = re.compile(r'[\0-\x1f"\\]')
 _CONTROLS: Final = dict(zip("abfnrtv", "\a\b\f\n\r\t\v", strict=True))
 
 
@@ -88,7 +90,28 @@ def _options(text: str, mechanism: str, module: str) -> dict[str, str]:
 
 
 def _unquoted(token: str) -> str:
+    return unescaped(token[1:-1]) if token[0] in "\"'" else token
+
+
+def unescaped(text: str) -> str:
+    """Resolve the backslashes in the text between quotes."""
+
     def character(escape: re.Match[str]) -> str:
         return chr(int(escape[1], 8)) if escape[1] else _CONTROLS.get(escape[2], escape[2])
 
-    return _ESCAPE.sub(character, token[1:-1]) if token[0] in "\"'" else token
+    return _ESCAPE.sub(character, text)
+
+
+def module_text(module: str, options: Mapping[str, str]) -> str:
+    """Write a value of `sasl.jaas.config`."""
+
+    def quoted(text: str) -> str:
+        return '"' + _UNSAFE.sub(lambda found: f"\\{ord(found[0]):03o}", text) + '"'
+
+    pairs = [f"{quoted(name)}={quoted(value)}" for name, value in options.items()]
+    return f"{module} required {' '.join(pairs)};"
+
+
+def plain_text(passwords: Mapping[str, str]) -> str:
+    """Write the value of `sasl.jaas.config` from which `plain_passwords` reads these users."""
+    return module_text(PLAIN_MODULE, {USER_PREFIX + name: x for name, x in passwords.items()})
