@@ -5,6 +5,7 @@ variables.
 """
 
 import os
+import re
 import secrets
 import socket
 from collections.abc import Mapping
@@ -21,6 +22,7 @@ from cli.variables import (
     FOUND_IF_EMPTY,
     HOSTS,
 )
+from metadata.cluster.listed_users import NAME_CHARACTERS_MAX, USERS_MAX
 from metadata.cluster.settings.addresses import Endpoint, parse_voters
 from metadata.cluster.settings.environment import is_injected, kafka_variables, setting_name
 from metadata.cluster.settings.kafka.listeners import (
@@ -56,6 +58,7 @@ KAFKAS_FILES: Final = (
     "/bitnami/kafka/config/server.properties",
 )
 """Kafka's images look for a mounted settings file at these paths."""
+_SURROGATE: Final = re.compile(r"[\ud800-\udfff]")
 PEER_PORT: Final = 9192
 INTERNAL_FACTORS: Final = (
     "offsets.topic.replication.factor",
@@ -78,7 +81,9 @@ class Container(NamedTuple):
     cluster_id: str
     """The cluster that the broker must belong to, or empty if any will do."""
     users: Mapping[str, str]
-    """The first users of a new cluster, with their passwords."""
+    """The users of Bitnami's variables, with their passwords. SCRAM follows this list."""
+    first_user: Mapping[str, str]
+    """The password of QUORATE_FIRST_USER by its name, or nothing. Only a new cluster gets it."""
     hosts: tuple[str, ...]
     """DNS names of further brokers, which are polled to find the cluster."""
     bootstraps_if_empty: bool
@@ -163,7 +168,8 @@ def read_container(config: Path | None, environment: Mapping[str, str]) -> Conta
         result,
         warnings,
         kafkas.cluster_id,
-        {**kafkas.users, **_first_user(environment)},
+        _checked_users(kafkas.users),
+        _first_user(environment),
         tuple(environment.get(HOSTS, "").replace(",", " ").split()),
         _switch(environment, FOUND_IF_EMPTY),
         Path(environment[APPLY]) if environment.get(APPLY) else None,
@@ -240,11 +246,22 @@ def _internal_factors(given: Mapping[str, str]) -> dict[str, str]:
     return {name: factor for name in INTERNAL_FACTORS if name not in given}
 
 
+def _checked_users(users: Mapping[str, str]) -> Mapping[str, str]:
+    if len(users) > USERS_MAX or any(len(name) > NAME_CHARACTERS_MAX for name in users):
+        raise Invalid(
+            f"variables can give {USERS_MAX} users, with names of up to {NAME_CHARACTERS_MAX} "
+            "characters: create others with `quorate user create`"
+        )
+    if not all(_SURROGATE.search(text) is None for text in (*users, *users.values())):
+        raise Invalid("the names and passwords of users must be UTF-8: correct the variables")
+    return users
+
+
 def _first_user(environment: Mapping[str, str]) -> dict[str, str]:
     user, password = environment.get(FIRST_USER, ""), environment.get(FIRST_PASSWORD, "")
     if bool(user) != bool(password):
         raise Invalid(f"set both {FIRST_USER} and {FIRST_PASSWORD}")
-    return {user: password} if user else {}
+    return dict(_checked_users({user: password})) if user else {}
 
 
 def _switch(environment: Mapping[str, str], variable: str) -> bool:

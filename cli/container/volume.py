@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Final
 
 from cli.container.settings import DATA, Container
-from metadata.cluster.records import ScramCredentialSet
+from cli.container.users import first_records
+from metadata.cluster.records import FirstUser
 from metadata.cluster.settings import workers
 from partitions.clients.tools.errors import PreconditionFailed
-from partitions.clients.tools.provisioning.first_users import first_users
 from partitions.clients.tools.provisioning.formatting import format_directory, refuse_weak_secret
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import FILE_NAME, Properties, read_properties, verify_properties
@@ -51,23 +51,16 @@ def formatted(container: Container) -> Properties | None:
     return found
 
 
-def users(container: Container) -> tuple[ScramCredentialSet, ...]:
-    """Return the SCRAM credentials of a new cluster's first users. Raises Failed if one is
-    invalid."""
-    texts = [f'SCRAM-SHA-{bits}=[name="{name}"]' for name in container.users for bits in (256, 512)]
-    return first_users(texts, "new", container.users.__getitem__)
-
-
 def format_once(container: Container, wanted: Properties) -> Properties:
     """Format the data directory unless another process just has, and return its actual
     properties."""
     # The waiting container and `quorate container bootstrap` may both get here, hence the lock.
     with _locked(container.data):
         if formatted(container) is None:
-            first: tuple[ScramCredentialSet, ...] = ()
+            first: tuple[FirstUser, ...] = ()
             if wanted.replica in wanted.founders:
                 refuse_weak_secret(container.settings)
-                first = users(container)
+                first = first_records(container, wanted.cluster_id)
             format_directory(container.data, wanted, ignore_formatted=False, users=first)
     return read_properties(OsFileSystem(container.data))
 

@@ -12,6 +12,7 @@ from cli.container import decisions, volume
 from cli.container.decisions import StartLater, StartRefusal
 from cli.container.discovery import PAUSE_S, Discovery
 from cli.container.settings import Container
+from cli.container.users import first_credentials
 from cli.variables import FOUND_IF_EMPTY
 from partitions.broker.ops import health, http, membership
 from partitions.broker.ops.endpoints import AdminResponse, text_answer
@@ -46,7 +47,7 @@ class WaitingContainer:
         self._me = BrokerMembership(container.node, secrets.token_hex(16))
         self._reason = "looking for the cluster"
         self._logged_at = 0.0
-        volume.users(container)
+        first_credentials(container)
         if container.bootstraps_if_empty and (len(self._discovery.seats) > 1 or container.hosts):
             raise Invalid(
                 f"{FOUND_IF_EMPTY} is for a single broker. Several are bootstrapped once, with "

@@ -14,7 +14,7 @@ and peers are fully validated before use. Start reading at `records`, then `imag
   broker supports.
 - `leaders` tracks the partitions' leaders, which brokers exchange and never log.
 - `live_settings` and `logged_settings` read dynamic settings, while running and at startup.
-- `acls`, `scram_credentials` and `racks` have rules that other packages share.
+- `acls`, `scram_credentials`, `listed_users` and `racks` have rules that other packages share.
 
 The folder `quorum` runs all this in a broker, as Raft group 0. `settings` has the table of all
 settings, and turns files, environment and flags into values.

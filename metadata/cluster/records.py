@@ -39,7 +39,7 @@ class ConfigResource(NamedTuple):
     """Whose settings are meant.
 
     The name is a topic's name, a group's id, a node id in decimal, or "" for all brokers.
-    `live_settings.BROKER_FILES` has a name of its own.
+    `live_settings.BROKER_FILES` and the resources of `listed_users` have names of their own.
     """
 
     type: ConfigResourceType
@@ -351,8 +351,8 @@ class ScramCredentialSet:
     credential: ScramCredential | None
 
 
-FirstUser = ScramCredentialSet | AclSet
-"""A password or a permission of a user who exists from the beginning of a cluster."""
+FirstUser = ScramCredentialSet | AclSet | ConfigSet
+"""A password, a permission or the origin of a user who exists from the beginning of a cluster."""
 
 
 class QuotaEntity(NamedTuple):

@@ -68,6 +68,13 @@ def credential(
     )
 
 
+def matches(mechanism: ScramMechanism, password: str, keys: ScramCredential) -> bool:
+    """Return whether a credential was derived from this password. This takes milliseconds."""
+    salt, iterations = keys.salt, keys.iterations
+    made = credential(mechanism, salted(mechanism, password, salt, iterations), salt, iterations)
+    return hmac.compare_digest(made.stored_key, keys.stored_key)
+
+
 def has_password(credentials: Container[tuple[str, int]], user: str) -> bool:
     """Return whether a user has credentials for any SCRAM mechanism."""
     return any((user, mechanism) in credentials for mechanism in ScramMechanism)

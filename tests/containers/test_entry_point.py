@@ -4,14 +4,17 @@ import json
 
 import pytest
 
-from cli.container import decisions, volume
+from cli.container import decisions, users, volume
 from cli.container.decisions import Seat, StartLater, StartRefusal
 from cli.container.settings import INTERNAL_FACTORS, read_container
 from cli.container.waiting import WaitingContainer
 from cli.main import main
+from metadata.cluster.quorum.first_users import write_first_users
+from metadata.cluster.quorum.user_list import FILE_NAME, read_user_list
 from metadata.cluster.settings import load_settings
 from partitions.broker.ops.membership import BrokerMembership, of_broker
 from partitions.clients.tools.errors import Failed
+from raftlog.disk.fs import OsFileSystem
 from raftlog.errors import Misconfigured
 
 WAITING = [BrokerMembership(node, f"{node:032x}") for node in (1, 2, 3)]
@@ -158,6 +161,21 @@ def test_a_weak_secret_is_refused_only_for_a_new_cluster(tmp_path):
         volume.format_once(container, BOOTSTRAPPED)
     joining = BOOTSTRAPPED._replace(node_id=1, directory_id=b"n" * 16)
     assert volume.format_once(container, joining).replica == joining.replica
+
+
+def test_the_first_users_of_an_earlier_release_are_claimed_only_with_their_password(tmp_path):
+    def container(names, passwords):
+        first = {"QUORATE_FIRST_USER": "admin", "QUORATE_FIRST_PASSWORD": "x"}
+        listed = {"KAFKA_CLIENT_USERS": names, "KAFKA_CLIENT_PASSWORDS": passwords}
+        return read_container(None, first | listed | {"QUORATE_LOG_DIRS": str(tmp_path)})
+
+    fs, original = OsFileSystem(tmp_path), users.first_credentials(container("a,b,c", "x,x,x"))
+    write_first_users(fs, original)
+    (tmp_path / FILE_NAME).write_text("damaged")
+    users.write_list(container("a,b,admin", "x,changed,x"), "id")
+    found, keys = read_user_list(fs), {each.credential for each in original}
+    assert [each.name for each in found.users if keys.issuperset(each.credentials)] == ["a"]
+    assert list(found.unknown) == ["c"]
 
 
 def test_several_voters_do_not_bootstrap_themselves():

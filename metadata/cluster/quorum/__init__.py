@@ -7,6 +7,7 @@ On every broker:
 - `position` waits until the broker's image is up to date.
 - `leader_notices` exchanges the partitions' leaders, which are never logged.
 - `visibility` waits until all brokers know a new topic's leaders.
+- `user_list` reports the users in a container's variables.
 - `groups` and `first_users` describe files in the data directory.
 
 On the controller, which is the leader of group 0:

@@ -14,6 +14,7 @@ from metadata.cluster import decisions as decide
 from metadata.cluster.acls import Acl
 from metadata.cluster.decisions import BrokerSessions, Capacity, TopicDefaults, queues
 from metadata.cluster.decisions.default_replication import register_absent
+from metadata.cluster.decisions.listed_users import follow_list
 from metadata.cluster.decisions.lost_partitions import recreate_lost
 from metadata.cluster.decisions.minimum_replication import minimum_of
 from metadata.cluster.decisions.object_store_owner import set_owner_token
@@ -39,6 +40,7 @@ from metadata.cluster.quorum.controller_operations import (
     DELETE_ACLS,
     DELETE_TOPICS,
     END_QUEUE_TOPICS,
+    FOLLOW_USER_LIST,
     FORGET_REMOTE_TOPIC,
     HEARTBEAT,
     REASSIGN,
@@ -166,6 +168,7 @@ class Controller:
             (SETTLE, self._settle),
             (ALTER_CONFIGS, self._alter_configs),
             (ALTER_CREDENTIALS, self._alter_credentials),
+            (FOLLOW_USER_LIST, self._follow_user_list),
             (ALTER_QUOTAS, self._alter_quotas),
             (CREATE_ACLS, self._create_acls),
             (DELETE_ACLS, self._delete_acls),
@@ -606,6 +609,15 @@ class Controller:
             )
 
         self._each(arguments["items"], on_answer, alter)
+
+    def _follow_user_list(self, arguments: Any, on_answer: OnAnswer) -> None:
+        node, users = arguments
+        secret = self._reactor.random.randbytes(32)
+        self._deciding.decide(
+            lambda image: follow_list(image, node, users, secret),
+            lambda warnings: on_answer(RpcAnswer([self._app.applied, warnings])),
+            on_answer,
+        )
 
     def _create_acls(self, arguments: Any, on_answer: OnAnswer) -> None:
         acls = [item["acl"] for item in arguments["items"]]

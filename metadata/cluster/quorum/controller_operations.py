@@ -11,6 +11,7 @@ from metadata import rpc
 from metadata.cluster.acls import Acl, AclFilter
 from metadata.cluster.codec import FEATURE, OWNER_TOKEN_FIELDS, QUEUE_TOPICS_MAX, STOPPING_MAX
 from metadata.cluster.decisions import ConfigOperation
+from metadata.cluster.listed_users import USERS_MAX, ListedUser, UserList
 from metadata.cluster.records import (
     AdvertisedListener,
     ConfigResourceType,
@@ -57,6 +58,8 @@ CREATE_PARTITIONS: Final = "create_partitions"
 """A grown topic's only value is `topic_id`."""
 ALTER_CONFIGS: Final = "alter_configs"
 ALTER_CREDENTIALS: Final = "alter_scram_credentials"
+FOLLOW_USER_LIST: Final = "follow_user_list"
+"""Reports the users in a container's variables. Returns `[index, warnings]`."""
 ALTER_QUOTAS: Final = "alter_client_quotas"
 CREATE_ACLS: Final = "create_acls"
 DELETE_ACLS: Final = "delete_acls"
@@ -105,6 +108,12 @@ _LISTENER: Final = Struct(
 _CREDENTIAL: Final = Struct(
     ScramCredential,
     (("salt", _SECRET), ("iterations", _INT), ("stored_key", _SECRET), ("server_key", _SECRET)),
+)
+_LISTED_USER: Final = Struct(
+    ListedUser, (("name", TEXT), ("digest", TEXT), ("credentials", Items(_CREDENTIAL, 2, low=2)))
+)
+USER_LIST: Final = Struct(
+    UserList, (("users", Items(_LISTED_USER, USERS_MAX)), ("unknown", Map(TEXT)))
 )
 _ENTITY: Final = Struct(QuotaEntity, tuple([(f, Maybe(TEXT)) for f in QuotaEntity._fields]))
 _NUMBERS: Final = ("resource_type", "pattern_type", "operation", "permission")
@@ -172,6 +181,7 @@ ARGUMENTS: Final[dict[str, CborSchema]] = {
         user=TEXT,
         changes=Items(tuple_of(mechanism=_INT, credential=Maybe(_CREDENTIAL)), ITEMS_MAX),
     ),
+    FOLLOW_USER_LIST: tuple_of(node=_INT, users=USER_LIST),
     ALTER_CONFIGS: _items(
         type=OneOf(ConfigResourceType),
         name=TEXT,
@@ -188,6 +198,7 @@ Kafka's errors."""
 
 BLOCK: Final = tuple_of(first=Int(0), count=Int(1))
 EPOCH: Final = Int(0)
+WARNINGS: Final = tuple_of(position=Int(0), warnings=Items(TEXT, 16))
 OUTCOMES: Final = tuple_of(
     position=Int(0),
     outcomes=Items(tuple_of(error=Maybe(TEXT), message=Maybe(TEXT), values=Map()), ITEMS_MAX),

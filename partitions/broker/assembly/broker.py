@@ -309,6 +309,7 @@ class Broker:
             image=image,
         )
         self._when_ready.append(self.upkeep.tier_soon)
+        control.user_list.on_tried = self._look_if_ready
         named = self.upkeep.tiering.remote_lists
         serve_proofs(rpc, reactor, self.objects, properties.cluster_id, me.node, named)
         self.partitions = PartitionAccess(
@@ -537,7 +538,9 @@ class Broker:
         if self._is_stranded and self.registered:
             self._is_stranded = False
             self._monitor.update()
-        if self._when_ready and self.registered:
+        if self.registered:
+            self.control.user_list.begin()
+        if self._when_ready and self.registered and self.control.user_list.was_tried:
             callbacks, self._when_ready = self._when_ready, []
             for callback in callbacks:
                 callback()

@@ -16,6 +16,7 @@ from metadata.cluster.quorum.leader_notices import LeaderNotices
 from metadata.cluster.quorum.position import CatchUps, serve_position
 from metadata.cluster.quorum.reconciler import Reconciler
 from metadata.cluster.quorum.replica import MetadataReplica
+from metadata.cluster.quorum.user_list import UserListReport, read_user_list
 from metadata.cluster.quorum.visibility import TopicVisibility
 from metadata.cluster.records import AdvertisedListener
 from metadata.cluster.settings import BrokerSettings
@@ -81,6 +82,7 @@ class ControlPlane:
             timeout_us=session_us,
             on_fatal=fail,
         )
+        self.user_list = UserListReport(reactor, client, me.node, read_user_list(fs))
         wanted = ControllerSettings(
             properties.cluster_id,
             partial(topic_defaults, live),

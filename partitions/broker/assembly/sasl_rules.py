@@ -6,6 +6,7 @@ from typing import Any, Final
 import structlog
 
 from metadata.cluster.image import MetadataImage
+from metadata.cluster.listed_users import replaced
 from metadata.cluster.scram_credentials import BY_TITLE, has_password
 from metadata.cluster.settings import BrokerSettings
 from metadata.cluster.settings.authentication import (
@@ -94,7 +95,7 @@ def _mechanism(
     if settings.of_listener(listener, "sasl.plain.ldap.url", name) is not None:
         return _ldap(settings, listener, reactor)._replace(may_be=may_be)
     passwords = plain_passwords(str(settings.of_listener(listener, "sasl.jaas.config", name)))
-    return EnabledMechanism(lambda: PlainExchange(passwords))
+    return EnabledMechanism(lambda: PlainExchange(passwords, lambda user: replaced(image(), user)))
 
 
 def _free_names(settings: BrokerSettings, image: Image) -> Callable[[str], bool]:

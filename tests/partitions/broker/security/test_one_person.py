@@ -79,7 +79,7 @@ def test_a_lock_refuses_new_logins_and_disconnects_nobody(way):
     client = broker.log_in_by_ldap()
     broker.directory.is_locked = True
     wait(broker, 2 * INTERVAL_US)
-    assert groups_of(broker.log_in_by_ldap()) == REFUSED
+    assert groups_of(broker.log_in_by_ldap(user="bob")) == REFUSED
     assert is_open(client)
 
 

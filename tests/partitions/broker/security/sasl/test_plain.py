@@ -2,6 +2,7 @@
 
 import pytest
 
+from metadata.cluster.scram_credentials import ScramMechanism, credential, salted
 from partitions.broker.security.sasl.exchange import UNKNOWN, WRONG, SaslFailed
 from partitions.broker.security.sasl.plain import PlainExchange
 
@@ -38,3 +39,20 @@ def test_failures(message: bytes, reason: str) -> None:
 def test_empty_names_and_passwords_are_never_right(message: bytes) -> None:
     with pytest.raises(SaslFailed):
         PlainExchange({"unset": "", "": "b"}).respond(message)
+
+
+def test_a_listed_users_change_by_a_request_holds() -> None:
+    replaced = {}
+    exchange, mechanism = PlainExchange(PASSWORDS, replaced.get), ScramMechanism.SCRAM_SHA_512
+    connected = exchange.respond(b"\0bob\0b")
+    keys = credential(mechanism, salted(mechanism, "new", b"salt", 1), b"salt", 1)
+    replaced["bob"] = replaced["carol"] = (None, keys)
+    assert not connected.is_valid()
+    assert exchange.respond(b"\0bob\0new").run().is_valid()
+    with pytest.raises(SaslFailed, match="changed by a request"):
+        exchange.respond(b"\0bob\0b").run()
+    with pytest.raises(SaslFailed, match=UNKNOWN):
+        exchange.respond(b"\0carol\0new")
+    replaced["bob"] = (None, None)
+    with pytest.raises(SaslFailed, match="deleted by a request"):
+        exchange.respond(b"\0bob\0b").run()
