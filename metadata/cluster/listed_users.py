@@ -13,11 +13,13 @@ ignore. So they need no feature level.
 
 import hashlib
 from collections.abc import Mapping, Sequence
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import ConfigResource, ConfigResourceType, ConfigSet, ScramCredential
 from metadata.cluster.scram_credentials import ITERATIONS_USUAL, ScramMechanism, salted
+
+if TYPE_CHECKING:  # A health check needs only the limits, and starts sooner without the image.
+    from metadata.cluster.image import MetadataImage
 
 USERS_MAX: Final = 2_000
 NAME_CHARACTERS_MAX: Final = 249
