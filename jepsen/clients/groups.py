@@ -51,7 +51,8 @@ class GroupClient:
             if f == "join":
                 return await self._join()
             if f == "fetch":
-                return await member.fetch(value)
+                # Commits begin at 1. Without one, quorate answers 0 in an empty partition.
+                return {key: at or -1 for key, at in (await member.fetch(value)).items()}
             if f == "leave":
                 return await member.leave()
             if f == "commit":

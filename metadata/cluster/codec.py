@@ -231,6 +231,7 @@ ROWS: tuple[Row, ...] = (
     ),
     Row(40, 1, r.StopReserved, (("number", EPOCH), ("holders", Items(STOPPING, STOPPING_MAX)))),
     Row(41, 1, r.QueueSet, (("group", NAME), ("topics", Maybe(_QUEUE_TOPICS)))),
+    Row(50, 1, r.TopicDated, (("topic_id", UUID), ("created_ms", EPOCH))),
 )
 
 

@@ -165,6 +165,15 @@ class TopicCreated:
 
 
 @dataclass(frozen=True, slots=True)
+class TopicDated:
+    """The controller's wall clock at a topic's creation. It follows TopicCreated from feature level
+    13 on."""
+
+    topic_id: bytes
+    created_ms: int
+
+
+@dataclass(frozen=True, slots=True)
 class TopicDeleted:
     """A topic was deleted, with its partitions and its settings."""
 
@@ -410,6 +419,7 @@ Record = (
     | VotersSet
     | StoreFoundersSet
     | TopicCreated
+    | TopicDated
     | TopicDeleted
     | RemoteTopicSet
     | OwnerTokenSet

@@ -11,7 +11,7 @@ Rules that brokers apply, and that clients predict:
 
 - `log_config` has the limits of a log, `rolling` begins its segments, and `retention` deletes them.
 - `redelivery_backoff` is a share group's pause between deliveries.
-- `lag` is how far a group is behind.
+- `lag` is how far a group is behind, and `partition_masks` encodes sets of partitions.
 
 Only `urls` uses the network: it fetches keys and tokens from identity providers.
 """

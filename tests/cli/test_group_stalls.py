@@ -3,7 +3,7 @@
 import pytest
 
 from cli.exits import ExitCode
-from partitions.clients.kafka import topics
+from partitions.clients.kafka import offsets, topics
 from partitions.clients.kafka.groups.share_consumer import JOINS, LEAVES, heartbeat
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
@@ -117,6 +117,17 @@ def test_what_a_broker_does_not_tell_is_unknown(quorate, broker, producer):
         "",
         True,
     )
+
+
+def test_partitions_without_a_commit_say_where_the_group_starts(quorate, broker):
+    broker.run(topics.trim(broker.client, {T1: 50}))
+    broker.join("g")
+    assert described(quorate, "g")["without_commit"] == [
+        {"topic": "t", "partition": 0, "starts_at": "auto.offset.reset"},
+        {"topic": "t", "partition": 1, "starts_at": "log start"},
+    ]
+    assert "t      1          log start" in quorate("group", "describe", "g").out
+    assert broker.run(offsets.committed(broker.client, "g", [T1]))[T1].offset == 50
 
 
 def test_an_offset_below_the_start_of_the_log_is_named(quorate, broker):

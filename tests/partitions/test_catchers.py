@@ -24,7 +24,7 @@ OF_THE_WHOLE_BROKER = {
     *("coordinators", "coordinator_calls", "state_coordinators", "member_memory", "rewinds"),
     *("admission", "markers", "leader", "bounds", "idle_partitions", "isolation"),
     *("reading", "traffic", "dead_letters", "dead_letter_batch", "queue_retention", "share_topics"),
-    *("queue_index", "unrecorded_queues", "partial_batches"),
+    *("queue_index", "unrecorded_queues", "partial_batches", "log_lengths"),
 }
 """The modules of `partitions.broker.coordinators` in which an exception ends the process."""
 

@@ -89,6 +89,7 @@ _TRANSACTIONS = {
     "producer_id": "PRODUCER",
     "open_s": "OPEN S",
 }
+_WITHOUT_COMMIT = {"topic": "TOPIC", "partition": "PARTITION", "starts_at": "STARTS AT"}
 _BELOW_START = {
     "topic": "TOPIC",
     "partition": "PARTITION",
@@ -181,7 +182,8 @@ def describe(
     of a partition is not available; the group's total lag is then `-`.
 
     In a partition where the group has no committed offset, all records count as lag, unless the
-    group's consumers assign their partitions themselves.
+    group's consumers assign their partitions themselves. STARTS AT says whether the group gets all
+    records there, or its consumers' auto.offset.reset decides.
 
     If a group does not advance, see how often it has rebalanced and why, and the table of open
     transactions. One that holds `records` stops consumers with read_committed. One that holds a
@@ -239,6 +241,10 @@ def _emit(document: GroupDescription, members: bool) -> None:
             "table", rows, _WORKERS if document["type"] == GroupProtocol.STREAMS else _MEMBERS
         )
     echo()
+    if document["without_commit"] and not members:
+        echo("Without a commit, a member that gets these partitions starts at:")
+        emit_rows("table", document["without_commit"], _WITHOUT_COMMIT)
+        echo()
     if document["below_log_start"]:
         echo("These offsets are below the start of the log: retention or a trim was faster.")
         emit_rows("table", document["below_log_start"], _BELOW_START)

@@ -229,6 +229,10 @@ class _Draft:
         self._topic_ids.set(record.name, record.topic_id)
         self._collisions.set(collision_name(record.name), record.name)
 
+    def topic_dated(self, record: r.TopicDated) -> None:
+        topic = self._topic(record.topic_id)
+        self._topics.set(topic.topic_id, replace(topic, created_ms=record.created_ms))
+
     def topic_deleted(self, record: r.TopicDeleted) -> None:
         topic = self._topic(record.topic_id)
         for partition in self._partitions_of(topic):
@@ -397,6 +401,7 @@ _APPLY: Mapping[type[Any], Callable[[_Draft, Any], None]] = {
     r.VotersSet: _Draft.voters_set,
     r.StoreFoundersSet: _Draft.store_initial_voters_set,
     r.TopicCreated: _Draft.topic_created,
+    r.TopicDated: _Draft.topic_dated,
     r.TopicDeleted: _Draft.topic_deleted,
     r.RemoteTopicSet: _Draft.remote_topic_set,
     r.OwnerTokenSet: _Draft.owner_token_set,

@@ -106,6 +106,8 @@ def snapshot_records(image: MetadataImage) -> Iterator[r.Record]:
     yield from _member_records(image)
     for topic_id in sorted(image.topics):
         yield r.TopicCreated(topic_id, image.topics[topic_id].name)
+        if (created_ms := image.topics[topic_id].created_ms) >= 0:
+            yield r.TopicDated(topic_id, created_ms)
     yield from _partition_records(image)
     for resource in sorted(image.configs):
         for key, value in sorted(image.configs[resource].items()):

@@ -106,6 +106,8 @@ class Topic:
     topic_id: bytes
     name: str
     partitions: tuple[Partition, ...] = ()
+    created_ms: int = -1
+    """-1 if the topic was created below feature level 13."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,7 +22,7 @@ from metadata.cluster.decisions.space import Sizes
 from metadata.cluster.decisions.tiering import is_tiered, store_url
 from metadata.cluster.decisions.topics import CreatedTopic
 from metadata.cluster.errors import MetadataError
-from metadata.cluster.feature_levels import LEVEL_MAX, PENDING_OPERATIONS
+from metadata.cluster.feature_levels import GROUP_STARTS, LEVEL_MAX, PENDING_OPERATIONS
 from metadata.cluster.image import MetadataImage, apply_records
 from metadata.cluster.quorum.client import NOT_CONTROLLER
 from metadata.cluster.quorum.controller_operations import (
@@ -63,7 +63,7 @@ from metadata.cluster.quorum.replica import MetadataReplica
 from metadata.cluster.quorum.retention_agreement import RetentionAgreement
 from metadata.cluster.quorum.stop_reservations import StopReservations
 from metadata.cluster.quorum.targets_first import TargetsFirst
-from metadata.cluster.records import BrokerRegistered, ConfigResource, FirstUser
+from metadata.cluster.records import BrokerRegistered, ConfigResource, FirstUser, TopicDated
 from metadata.cluster.settings import BrokerLayers
 from metadata.cluster.settings.tiering import URL
 from metadata.cluster.settings.tiering.url import plain_url
@@ -330,7 +330,10 @@ class Controller:
                 full=self.disks.full,
                 broker=self._settings.layers(),
             )
-            return decide.Decision((*absent, *created.records), created.result)
+            records = (*absent, *created.records)
+            if image.feature_level >= GROUP_STARTS:
+                records += (TopicDated(topic_id, max(0, self._reactor.wall_ms())),)
+            return decide.Decision(records, created.result)
 
         def decision(image: MetadataImage, is_trial: bool) -> decide.Decision[CreatedTopic]:
             return order.trial(name, image, creation) if is_trial else creation(image)

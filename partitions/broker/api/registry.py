@@ -42,6 +42,7 @@ from partitions.broker.api.consumer_groups import (
     membership,
     offset_commit,
     offsets,
+    starts,
 )
 from partitions.broker.api.consumer_groups.services import GroupServices
 from partitions.broker.api.data import (
@@ -196,6 +197,8 @@ CONSUMER_GROUPS: list[ServedApi[GroupServices]] = [
     _api(ApiKey.SYNC_GROUP, 0, 5, membership.sync),
     _api(ApiKey.DESCRIBE_GROUPS, 0, 6, administration.describe, administration.refuse_describe),
     _api(ApiKey.DESCRIBE_GROUP_ACTIVITY, 0, 1, activity.handle),
+    _api(ApiKey.DESCRIBE_GROUP_STARTS, 0, 0, starts.describe),
+    _api(ApiKey.IMPORT_GROUP_STARTS, 0, 0, starts.import_starts),
     _api(ApiKey.LIST_GROUPS, 0, 5, administration.list_groups),
     _api(ApiKey.DELETE_GROUPS, 0, 3, administration.delete, administration.refuse_delete),
     _api(

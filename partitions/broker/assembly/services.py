@@ -63,6 +63,7 @@ from partitions.broker.coordinators.groups.coordinators import (
     GroupCoordinators,
     ShareGroupExistence,
 )
+from partitions.broker.coordinators.groups.log_lengths import LogLengths
 from partitions.broker.coordinators.groups.queue_index import QueueIndex
 from partitions.broker.coordinators.groups.queue_retention import QueueRetention
 from partitions.broker.coordinators.groups.rewinds import Rewinds
@@ -329,8 +330,17 @@ class BrokerCoordinators:
             term_of=partitions.leader_term,
             replica=partitions.replica,
         )
+        lengths = LogLengths(
+            reactor=reactor,
+            rpc=rpc,
+            image=image,
+            leaders=partitions,
+            replica=partitions.replica,
+            is_connected=partitions.is_connected,
+            unheard=partitions.unheard,
+        )
         self.groups = GroupCoordinators(
-            reactor, image, catch_up, group_settings, expiry_us, rewinds
+            reactor, image, catch_up, group_settings, expiry_us, rewinds, lengths
         )
         self.markers = MarkerWriter(image, partitions.replica, self.groups)
         self.markers.serve(rpc)

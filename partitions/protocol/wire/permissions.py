@@ -168,6 +168,8 @@ PERMISSIONS: Final[Mapping[ApiKey, tuple[NeededPermission, ...]]] = {
         (Op.DESCRIBE, Kind.TOPIC),
     ),
     ApiKey.DESCRIBE_GROUP_ACTIVITY: ((Op.DESCRIBE, Kind.GROUP), (Op.DESCRIBE, Kind.TOPIC)),
+    ApiKey.DESCRIBE_GROUP_STARTS: ((Op.DESCRIBE, Kind.GROUP), (Op.DESCRIBE, Kind.TOPIC)),
+    ApiKey.IMPORT_GROUP_STARTS: ((Op.READ, Kind.GROUP), (Op.READ, Kind.TOPIC)),
     ApiKey.LIST_CLIENTS: ((Op.DESCRIBE, Kind.CLUSTER), (Op.DESCRIBE, Kind.TOPIC)),
     ApiKey.ALTER_WISHES: ((Op.ALTER, Kind.CLUSTER),),
     ApiKey.LIST_WISHES: ((Op.DESCRIBE, Kind.CLUSTER), (Op.DESCRIBE, Kind.TOPIC)),

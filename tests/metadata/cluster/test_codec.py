@@ -29,6 +29,7 @@ SAMPLES: list[r.Record] = [
     r.VotersSet((1, 4, 2)),
     r.StoreFoundersSet((replica(1), replica(2))),
     r.TopicCreated(uuid(5), "t"),
+    r.TopicDated(uuid(5), 1_800_000_000_000),
     r.TopicDeleted(uuid(5)),
     r.RemoteTopicSet(uuid(5), "t", True),
     r.OwnerTokenSet(2, 7, uuid(8), uuid(9), "s3://b", "1.0123456789abcdef", 10_000, True),

@@ -52,8 +52,10 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
     ConfigDef(
         "group.added.partitions.from.start",
         boolean(default=True),
-        "Whether a consumer group reads a partition from its start if that was added after the "
-        "group began to read the topic. Otherwise the consumer's `auto.offset.reset` applies.",
+        "Whether a consumer group without a commit reads a partition from its start if that was "
+        "empty or absent when the group began to read the topic, or if the topic was created at "
+        "most 15 minutes earlier while the group had members. Otherwise the consumer's "
+        "`auto.offset.reset` applies.",
         kafka=False,
         kafka_default="false",
     ),

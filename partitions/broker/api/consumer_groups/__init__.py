@@ -10,6 +10,8 @@ request.
     offset_commit      OffsetCommit and TxnOffsetCommit
     offsets            OffsetFetch and OffsetDelete
     offset_checks      the checks of the topics and partitions that these four name
+    log_starts         asks where the logs begin that a group reads from their start
+    starts             DescribeGroupStarts and ImportGroupStarts
     administration     ListGroups, DescribeGroups and DeleteGroups
     activity           DescribeGroupActivity, with the members' `connections`
     heartbeats         what the heartbeats of consumer, share and streams groups share

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import NamedTuple
 
-from partitions.broker.api.consumer_groups.added_partitions import TopicIdPartition, log_starts
+from partitions.broker.api.consumer_groups.log_starts import TopicIdPartition, log_starts
 from partitions.broker.api.consumer_groups.membership import find_coordinator
 from partitions.broker.api.consumer_groups.offset_checks import has_partition, meant, topic_fault
 from partitions.broker.api.consumer_groups.offset_commit import (
@@ -91,42 +91,51 @@ class _GroupFetch(NamedTuple):
     async def _answer(
         self, coordinator: GroupCoordinator, gather: Gather[fetching.OffsetFetchResponse]
     ) -> None:
-        """Read the committed offsets, after four waits:
+        """Read the committed offsets, after five waits:
 
         1. A majority of replicas confirms that this broker is still the group's coordinator.
         2. The broker's metadata catches up. The client may have heard from another broker that a
            topic was deleted and created again.
         3. For each partition whose log was truncated (by a forced recovery or a restore) after its
            offset was committed, its leader says where, so that the offset can be corrected.
-        4. The leaders of added partitions in which the group has not committed say where their logs
-           start.
+        4. If the group begins to read a topic, the coordinator finds its empty partitions.
+        5. The leaders of partitions that the group reads from their start say where that is.
         """
         error = await Call[ErrorCode](coordinator.confirm)
         starts: dict[TopicIdPartition, int] = {}
         if not error and not gather.done:
-            is_known = await Call[bool](partial(self._catch_up, coordinator))
+            read = coordinator.subscribed(self.asked.group_id, self._names())
+            is_known = await Call[bool](partial(self._catch_up, coordinator, bool(read)))
             await self.slices.wait(len(coordinator.offsets(self.asked.group_id)))
             if is_known and not gather.done:
                 # Read them here: an exception within `learn` would end the broker.
                 positions = list(self._positions(coordinator))
                 learn = partial(self.services.groups.rewinds.learn, positions)
                 is_known = await Call[bool](partial(learn, own_epoch=coordinator.epoch))
+            if read and is_known and not gather.done:
+                # If its write is refused, the client's policy holds.
+                await Call[ErrorCode](partial(self._begin, coordinator))
             if is_known and not gather.done:
-                starts = await log_starts(self.services, set(self._added(coordinator).values()))
+                wanted = set(self._from_start(coordinator).values())
+                starts = await log_starts(self.services, wanted)
             error = self._readiness(coordinator, is_known=is_known)
         if gather.done:
             return
         if error := error or self._fault(coordinator):
             _fail(self.context, self.asked, self.result, error)
         else:
-            coordinator.guard.run(coordinator.begins_to_read, self.asked.group_id, self._names())
             self._fill(coordinator, starts)
 
-    def _catch_up(self, coordinator: GroupCoordinator, done: Callable[[bool], None]) -> None:
+    def _begin(self, coordinator: GroupCoordinator, done: Done) -> None:
+        group_id = self.asked.group_id
+        coordinator.begins_to_read(group_id, coordinator.subscribed(group_id, self._names()), done)
+
+    def _catch_up(
+        self, coordinator: GroupCoordinator, is_reading: bool, done: Callable[[bool], None]
+    ) -> None:
         """Wait for up-to-date metadata, and call `done` with False if it is known to be behind."""
         group_id = self.asked.group_id
-        has_read = any(coordinator.first_size(group_id, name) for name in self._names())
-        if not (has_read or coordinator.offsets(group_id)):
+        if not (is_reading or coordinator.begun_topics(group_id) or coordinator.offsets(group_id)):
             done(True)
             return
         services, waiting = self.services, [done]
@@ -206,18 +215,18 @@ class _GroupFetch(NamedTuple):
         """Return the name of each topic in the request."""
         return [meant(self.services, x.name, self._id_of(x))[0] for x in self.asked.topics or ()]
 
-    def _added(self, coordinator: GroupCoordinator) -> dict[TopicPartition, TopicIdPartition]:
-        """Return those of the named partitions that were added after the group began to read their
-        topic, and in which it has not committed."""
+    def _from_start(self, coordinator: GroupCoordinator) -> dict[TopicPartition, TopicIdPartition]:
+        """Return those of the named partitions in which the group has no commit, and starts at the
+        log start offset."""
         found, offsets = {}, coordinator.offsets(self.asked.group_id)
         for asked in self.asked.topics or ():
             name = meant(self.services, asked.name, self._id_of(asked))[0]
             topic = self.services.image().topic(name)
-            first = coordinator.first_size(self.asked.group_id, name)
-            if topic is None or first is None:
+            mask = coordinator.from_start(self.asked.group_id, name)
+            if topic is None or not mask:
                 continue
             for index in asked.partition_indexes:
-                if first <= index < len(topic.partitions):
+                if index >= 0 and mask >> index & 1:
                     stored = offsets.get((name, index), _NOTHING)
                     if stored.offset < 0 or coordinator.is_of_deleted_topic(name, stored):
                         found[name, index] = topic.topic_id, index
@@ -247,10 +256,10 @@ class _GroupFetch(NamedTuple):
         """Write the consumer group's committed offsets into its part of the OffsetFetch response:
         those of the requested partitions, or all of them if the request names no topics.
 
-        In an added partition without a commit, the offset is the log start from `starts`.
+        Where the group reads a partition from its start, the offset is that of `starts`.
         """
         group_id, result = self.asked.group_id, self.result
-        offsets, added = self._current(coordinator), self._added(coordinator)
+        offsets, from_start = self._current(coordinator), self._from_start(coordinator)
 
         def parts[
             P: (fetching.OffsetFetchResponsePartition, fetching.OffsetFetchResponsePartitions)
@@ -265,8 +274,8 @@ class _GroupFetch(NamedTuple):
                     if partition in offsets
                     else _NOTHING
                 )
-                if partition in added:
-                    offset = _NOTHING._replace(offset=starts.get(added[partition], 0))
+                if partition in from_start:
+                    offset = _NOTHING._replace(offset=starts.get(from_start[partition], 0))
                 found.append(_part(make, index, error, offset))
             return found
 
@@ -401,7 +410,7 @@ def delete(
         fault = topic_fault(services, context, asked.name)
         refusal = ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC if asked.name in in_use else ErrorCode.NONE
         topic = services.image().topic(asked.name)
-        parts = []
+        parts, from_start = [], coordinator.from_start(group_id, asked.name)
         for part in asked.partitions:
             index = part.partition_index
             known = has_partition(topic, index)
@@ -413,7 +422,11 @@ def delete(
             if error is ErrorCode.NONE:
                 answers.append(answer)
                 key = asked.name, index
-                if key in coordinator.offsets(group_id) or coordinator.is_unstable(group_id, key):
+                if (
+                    key in coordinator.offsets(group_id)
+                    or coordinator.is_unstable(group_id, key)
+                    or from_start >> index & 1
+                ):
                     partitions[key] = None
         topics.append(offset_delete.OffsetDeleteResponseTopic(name=asked.name, partitions=parts))
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import partial
 
 from metadata.cluster.image import Topic
-from partitions.broker.api.consumer_groups.added_partitions import by_leader, log_starts
+from partitions.broker.api.consumer_groups.log_starts import by_leader, log_starts
 from partitions.broker.api.consumer_groups.membership import VisibleTopics, find_coordinator
 from partitions.broker.api.consumer_groups.offset_checks import topic_fault
 from partitions.broker.api.framework.context import Answer, RequestContext, guarded

@@ -16,8 +16,9 @@ The modules serve all kinds:
 - `records` encodes the records of `__consumer_offsets`, and `offsets` keeps the committed ones.
 - `offset_deletion` deletes committed offsets, and `rewinds` corrects them after a forced recovery
   or a restore. Share groups commit no offsets.
-- `first_sizes` tells added partitions from others, and `idle_offsets` chooses the offsets that go
-  when space is needed.
+- `starts` decides where a group starts without a commit, from `log_lengths` and `memberships`, and
+  stores that as `start_records`.
+- `idle_offsets` chooses the offsets that go when space is needed.
 - `queue_retention` finds the records that retention must keep for queues. `queue_index` looks up
   their topics, and `unrecorded_queues` those of queues from before feature level 13.
 - `share_topics` asks a share group's coordinator for its topics.

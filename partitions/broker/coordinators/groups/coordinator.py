@@ -11,7 +11,7 @@ from itertools import chain
 
 import structlog
 
-from metadata.cluster.image import Topic
+from metadata.cluster.image import MetadataImage
 from partitions.broker.coordinators.groups import offset_deletion, records
 from partitions.broker.coordinators.groups.assigned.requests import (
     JOINS,
@@ -26,7 +26,6 @@ from partitions.broker.coordinators.groups.classic.messages import (
 )
 from partitions.broker.coordinators.groups.consumer.classic_members import TopicName
 from partitions.broker.coordinators.groups.epoch_times import EpochTimes
-from partitions.broker.coordinators.groups.first_sizes import FirstSizes
 from partitions.broker.coordinators.groups.idle_offsets import IDLE_MS, IdleOffsets
 from partitions.broker.coordinators.groups.kinds import (
     Assigned,
@@ -35,6 +34,7 @@ from partitions.broker.coordinators.groups.kinds import (
     ShareGroupKind,
     restore,
 )
+from partitions.broker.coordinators.groups.log_lengths import LogLengths
 from partitions.broker.coordinators.groups.member_memory import MemberMemory
 from partitions.broker.coordinators.groups.offsets import (
     EXPIRED_MAX,
@@ -54,6 +54,7 @@ from partitions.broker.coordinators.groups.records import (
 )
 from partitions.broker.coordinators.groups.settings import CoordinatorSettings
 from partitions.broker.coordinators.groups.share.group import ShareGroup
+from partitions.broker.coordinators.groups.starts import GroupStarts
 from partitions.broker.coordinators.runtime.coordinator import (
     CoordinatorState,
     PartitionCoordinator,
@@ -64,6 +65,7 @@ from partitions.broker.coordinators.runtime.open_changes import NO_PRODUCER, Pro
 from partitions.broker.coordinators.runtime.state import Done, StateChange
 from partitions.broker.replicas.interface import Replica
 from partitions.protocol.errors import ErrorCode, KafkaError
+from partitions.protocol.partition_masks import PartitionMask
 from partitions.protocol.records.dead_letters import REPLAY_GROUP
 from raftlog.deadlines import Deadlines
 from raftlog.only_reads import only_reads
@@ -110,7 +112,8 @@ class GroupCoordinator(PartitionCoordinator):
         later: Callable[[Callable[[], None]], None],
         name_of: TopicName,
         id_of: Callable[[str], bytes | None],
-        topic: Callable[[str], Topic | None],
+        image: Callable[[], MetadataImage],
+        lengths: LogLengths,
         is_being_filled: Callable[[str], bool],
         idle_on_broker: Callable[[], list[IdleOffsets]],
     ) -> None:
@@ -148,7 +151,15 @@ class GroupCoordinator(PartitionCoordinator):
         self._has_more_to_forget = False
         """Whether a further search for such offsets is due."""
         self._epoch_times = EpochTimes()
-        self._first_sizes = FirstSizes(self._committed, self._appender, topic)
+        self._image = image
+        self._starts = GroupStarts(
+            committed=self._committed,
+            appender=self._appender,
+            guard=self.guard,
+            image=image,
+            is_being_filled=is_being_filled,
+            lengths=lengths,
+        )
         self._idle = IdleOffsets()
         self._idle_on_broker = idle_on_broker
         self._found_idle = IdleOffsets()
@@ -167,7 +178,12 @@ class GroupCoordinator(PartitionCoordinator):
         for group_id, committed in list(self._committed.groups.items()):
             groups = yield from restore(self, group_id, committed)
             self._restored += groups
-            if committed.consumer and not any(each.machine.size for each in groups):
+            if live := [each for each in groups if each.machine.size and each.has_offsets]:
+                since_ms = self._epoch_times.of(live[0].key, default=now_ms)
+                if isinstance(live[0], Classic) and committed.members is not None:
+                    since_ms = decode_group(committed.members).since_ms
+                self._starts.memberships.begin(group_id, now_ms if since_ms < 0 else since_ms, 0)
+            elif committed.consumer and not any(each.machine.size for each in groups):
                 committed.left_ms = self._epoch_times.of(groups[0].key, default=now_ms)
             yield
         self._epoch_times = EpochTimes()
@@ -241,7 +257,7 @@ class GroupCoordinator(PartitionCoordinator):
             self._committed.groups[group_id].left_ms = self._reactor.wall_ms()
         if has_members and not group.had_members:
             self._in_use_again(group_id)
-        group.had_members = has_members
+        has_changed, group.had_members = has_members != group.had_members, has_members
         is_gone = group.gone
         self._memory.count(self, group, 0 if is_gone else machine.held_bytes)
         if is_gone:
@@ -257,6 +273,8 @@ class GroupCoordinator(PartitionCoordinator):
             else:
                 self._unrecorded.discard(group_id)
         self._timers.set(group, retry_us)
+        if has_changed:
+            self._note_membership(group_id)
 
     def submit(self, changes: list[StateChange], done: Done = lambda error: None) -> None:
         self._submit(changes, done)
@@ -413,7 +431,8 @@ class GroupCoordinator(PartitionCoordinator):
             if is_new or not offsets.keys() <= self.offsets(group_id).keys():
                 return ErrorCode.POLICY_VIOLATION
         if error is ErrorCode.NONE:
-            self._remember_sizes(group_id, {topic: None for topic, _ in offsets})
+            if begun := self._begin(group_id, {topic: None for topic, _ in offsets}):
+                self._reactor.call_soon(partial(self._starts.review, group_id, begun))
             if not is_member:
                 self._in_use_again(group_id)
             self._submit(offset_changes(group_id, offsets), done, producer)
@@ -491,11 +510,11 @@ class GroupCoordinator(PartitionCoordinator):
                 self._emptied[group_id] = None
             if error is ErrorCode.NONE:
                 self._idle.discard(group_id)
-                self._check_sizes(group_id)
             done(error)
 
         keys = [OffsetKey(group_id, *partition) for partition in partitions]
-        self._remove(keys, settled, late=[k for k in keys if self._appender.is_pending(k)])
+        late = [key for key in keys if self._appender.is_pending(key)]
+        self._remove(keys, settled, late=late, ahead=self._starts.before_deleting(group_id, keys))
 
     def _remove(
         self,
@@ -504,45 +523,89 @@ class GroupCoordinator(PartitionCoordinator):
         *,
         late: Iterable[OffsetKey] = (),
         more: Iterator[list[OffsetKey]] | None = None,
+        ahead: Iterable[StateChange] = (),
     ) -> None:
         deletion = offset_deletion.OffsetDeletion(
             self._reactor, self._values_of, self._appender, self._later
         )
-        deletion.start(keys, done, late=late, more=more)
+        deletion.start(keys, done, late=late, more=more, ahead=ahead)
 
-    # --- added partitions
+    # --- partitions without a commit
 
     @only_reads
-    def first_size(self, group_id: str, topic: str) -> int | None:
-        """Return the number of the first partition that was added after a consumer group began to
-        read the topic. Return None if the group is not to read such partitions from their start."""
+    def from_start(self, group_id: str, topic: str) -> PartitionMask:
+        """Return the partitions of a topic in which a consumer group starts at the log start
+        offset, unless it has a commit there."""
         is_wanted = self.settings().reads_added_partitions
-        return self._first_sizes.of(group_id, topic) if is_wanted else None
+        return self._starts.from_start(group_id, topic) if is_wanted else 0
 
-    def begins_to_read(self, group_id: str, topics: Iterable[str]) -> None:
-        """Note that a group's offsets in these topics were asked for, perhaps by a member."""
+    @only_reads
+    def begun_topics(self, group_id: str) -> Collection[str]:
+        """Return the names of the topics that a consumer group has begun to read."""
+        return self._starts.topics(group_id) if self.settings().reads_added_partitions else ()
+
+    @only_reads
+    def subscribed(self, group_id: str, topics: Collection[str]) -> list[str]:
+        """Return those of `topics` for which `begins_to_read` has to be called."""
         group = self.groups.get(group_id)
+        if group is None or not (group.machine.size and self.settings().reads_added_partitions):
+            return []
+        # Finding the subscribed topics takes a look at every member.
+        unsettled = {name for name in {*topics} if not self._starts.is_settled(group_id, name)}
+        return sorted(unsettled.intersection(self._read_by(group_id) or ())) if unsettled else []
+
+    @answers_later()
+    def begins_to_read(self, group_id: str, topics: list[str], done: Done) -> None:
+        """Note that a group's offsets are asked for in topics that its members subscribe to. Call
+        `done` when `from_start` is up to date. The broker's metadata should have caught up."""
+        self._begin(group_id, topics)
+        self._starts.review(group_id, topics, done)
+
+    @answers_later()
+    def copy_starts(self, group_id: str, masks: Mapping[str, PartitionMask], done: Done) -> None:
+        """Take over from a source cluster which partitions a group reads from their start. Topics
+        that its members here subscribe to are left as they are."""
+        read = self._read_by(group_id)
+        is_wanted = self.settings().reads_added_partitions and read is not None
+        unread = {name: masks[name] for name in masks if is_wanted and name not in (read or ())}
+        self._starts.copy(group_id, unread, done)
+
+    def _begin(self, group_id: str, topics: Iterable[str]) -> list[str]:
+        if not self.settings().reads_added_partitions:
+            return []
+        return self._starts.begin(group_id, topics, knows_topics=self.knows_topics)
+
+    @only_reads
+    def _read_by(self, group_id: str) -> frozenset[str] | None:
+        group = self.groups.get(group_id)
+        return group.machine.topics if group is not None and group.has_offsets else _NO_TOPICS
+
+    def _note_membership(self, group_id: str) -> None:
+        group, memberships = self.groups.get(group_id), self._starts.memberships
         if group is not None and group.has_offsets and group.machine.size:
-            if new := {each for each in topics if self._first_sizes.of(group_id, each) is None}:
-                self._remember_sizes(group_id, sorted(new.intersection(group.machine.topics or ())))
+            memberships.begin(group_id, self._reactor.wall_ms(), self._image().next_group_id)
+        elif group_id in self._committed.groups:
+            memberships.end(group_id, self._reactor.wall_ms())
+        else:
+            memberships.forget(group_id)
 
-    def _remember_sizes(self, group_id: str, topics: Iterable[str]) -> None:
-        if self.settings().reads_added_partitions:
-            self._first_sizes.remember(group_id, topics, knows_topics=self.knows_topics)
-
-    def _check_sizes(self, group_id: str) -> None:
-        """Write the first sizes that a group lacks, as after an upgrade, and delete those of topics
+    def _check_starts(self, group_id: str) -> None:
+        """Write the records that a group lacks, as after an upgrade, and delete those of topics
         that it no longer reads."""
-        group = self.groups.get(group_id)
-        read = group.machine.topics if group is not None and group.has_offsets else _NO_TOPICS
+        read, stored = self._read_by(group_id), self._committed.groups.get(group_id)
         pending = chain(self._open.keys_of(group_id), self._appender.keys_of(group_id))
         committed = {topic for topic, _ in self.offsets(group_id)}
         committed.update([key.topic for key in pending if type(key) is OffsetKey])
-        self._remember_sizes(group_id, sorted(committed.union(read or ())))
-        if read is not None:
-            self._first_sizes.forget(group_id, but=committed | read)
-            now_ms = self._reactor.wall_ms()
-            self._first_sizes.follow_growth(group_id, sorted(read - committed), now_ms)
+        in_use = sorted(committed.union(self._starts.topics(group_id) if read is None else read))
+        self._begin(group_id, in_use)
+        self._starts.review(group_id, in_use)
+        has_members = group_id in self.groups and self.groups[group_id].machine.size > 0
+        for name in sorted({*self._starts.topics(group_id)}.difference(in_use)):
+            if committed and not has_members:
+                self._starts.pause(group_id, name)
+            else:
+                left_ms = -1 if stored is None else self._left_ms(group_id, stored)
+                self._starts.abandon(group_id, name, left_ms)
 
     # --- whole groups
 
@@ -561,10 +624,11 @@ class GroupCoordinator(PartitionCoordinator):
             self._emptied.pop(group_id, None)
             self.rebalance_log.forget(group_id)
             self._idle.discard(group_id)
-            self._first_sizes.forget(group_id)
             keys = [OffsetKey(group_id, *partition) for partition in self.offsets(group_id)]
             late = sorted(k for k in self._appender.keys_of(group_id) if type(k) is OffsetKey)
-            self._remove(dict.fromkeys([*keys, *self._open.keys_of(group_id)]), done, late=late)
+            keys += self._open.keys_of(group_id)
+            ahead = self._starts.before_deleting_group(group_id)
+            self._remove(dict.fromkeys(keys), done, late=late, ahead=ahead)
         return error
 
     def know_topics(self) -> None:
@@ -642,11 +706,16 @@ class GroupCoordinator(PartitionCoordinator):
         groups = offsets = 0
         for group_id in list(group_ids):
             groups += 1
-            offsets += len(self.offsets(group_id))
+            offsets += self._partitions_of(group_id)
             visit(group_id)
             if groups >= SLICE_GROUPS or offsets >= SLICE_OFFSETS:
                 groups = offsets = 0
                 yield
+
+    def _partitions_of(self, group_id: str) -> int:
+        """Estimate how many partitions a visit of this group looks at."""
+        topics = filter(None, map(self._image().topic, self._starts.topics(group_id)))
+        return max(len(self.offsets(group_id)), sum([len(each.partitions) for each in topics]))
 
     def _expire(self, group_id: str) -> None:
         group, committed = self.groups.get(group_id), self._committed.groups.get(group_id)
@@ -657,9 +726,12 @@ class GroupCoordinator(PartitionCoordinator):
             # then.
             self.submit([StateChange(GroupKey(group_id), None)])
         if keys := self._unused(group_id, self.settings().retention_ms)[:EXPIRED_MAX]:
-            self._remove(keys, lambda error: None)  # a refusal is repeated at the next check
+            ahead = self._starts.before_deleting(group_id, keys)
+            self._remove(keys, lambda error: None, ahead=ahead)  # the next check repeats a refusal
         elif group and not committed.offsets and group_id not in self._open.owners():
-            group.expire()
+            # A group stays while it has a start, so that it can be described and deleted.
+            if not any(self.from_start(group_id, name) for name in self.begun_topics(group_id)):
+                group.expire()
 
     def _left_ms(self, group_id: str, committed: CommittedGroup) -> int:
         """Return when the group's last member left, or -1 if it has members or never had any."""
@@ -705,7 +777,7 @@ class GroupCoordinator(PartitionCoordinator):
                 idle.discard(group_id)
 
     def _tidy(self) -> Iterator[None]:
-        """Free space if it is needed, and check the groups' first sizes."""
+        """Free space if it is needed, and check where the groups start."""
         if self.settings().retention_ms is None:
             self._found_idle = idle = IdleOffsets()
             yield from self._for_each(self._committed.groups, partial(self._find_idle, idle))
@@ -718,9 +790,15 @@ class GroupCoordinator(PartitionCoordinator):
                 chosen += some
                 yield
             yield from self._for_each(chosen, self._delete_idle)
+        self._starts.forget_settled()
+        memberships = self._starts.memberships
+        for some in slices(memberships.ids(), SLICE_OFFSETS):
+            for group_id in some:
+                memberships.prune(group_id, self._reactor.wall_ms(), self._image().topics)
+            yield
         if self.knows_topics and self.settings().reads_added_partitions:
-            group_ids = chain(self._committed.groups, self._committed.first_sizes)
-            yield from self._for_each(dict.fromkeys(group_ids), self._check_sizes)
+            group_ids = chain(self._committed.groups, self._committed.starts)
+            yield from self._for_each(dict.fromkeys(group_ids), self._check_starts)
 
     def _find_idle(self, idle: IdleOffsets, group_id: str) -> None:
         if keys := self._unused(group_id, IDLE_MS):
@@ -738,4 +816,4 @@ class GroupCoordinator(PartitionCoordinator):
                 self._expire(group_id)
 
         if keys := self._unused(group_id, IDLE_MS)[:EXPIRED_MAX]:
-            self._remove(keys, deleted)
+            self._remove(keys, deleted, ahead=self._starts.before_deleting(group_id, keys))

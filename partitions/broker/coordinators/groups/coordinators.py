@@ -6,12 +6,13 @@ from functools import partial
 from math import inf
 from typing import Any
 
-from metadata.cluster.image import ImageDelta, MetadataImage, Topic
+from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.settings.kinds import FILLING, state_of
 from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from partitions.broker.coordinators.groups.coordinator import GroupCoordinator
 from partitions.broker.coordinators.groups.idle_offsets import IdleOffsets
 from partitions.broker.coordinators.groups.kinds import ShareGroupKind
+from partitions.broker.coordinators.groups.log_lengths import LogLengths
 from partitions.broker.coordinators.groups.member_memory import MemberMemory
 from partitions.broker.coordinators.groups.rewinds import Rewinds
 from partitions.broker.coordinators.groups.settings import CoordinatorSettings
@@ -54,6 +55,7 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
         settings: Callable[[], CoordinatorSettings],
         expiry_interval_us: int,
         rewinds: Rewinds,
+        lengths: LogLengths,
     ) -> None:
         """`expiry_interval_us` comes from `offsets.retention.check.interval.ms`."""
         super().__init__(CONSUMER_OFFSETS, reactor, image, expiry_interval_us)
@@ -61,6 +63,7 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
         self._settings = settings
         self.held = MemberMemory()
         self.rewinds = rewinds
+        self._lengths = lengths
         self.request_slices = TimeSlices(reactor)
         """Shared by all requests about many groups."""
 
@@ -78,7 +81,8 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
             self._slices.later,
             self._name_of,
             self._id_of,
-            self._topic,
+            self._image,
+            self._lengths,
             self._is_being_filled,
             self._idle_offsets,
         )
@@ -94,10 +98,6 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
     def _id_of(self, name: str) -> bytes | None:
         topic = self._image().topic(name)
         return None if topic is None else topic.topic_id
-
-    @only_reads
-    def _topic(self, name: str) -> Topic | None:
-        return self._image().topic(name)
 
     @only_reads
     def _is_being_filled(self, topic: str) -> bool:

@@ -56,6 +56,7 @@ class OffsetDeletion:
         *,
         late: Iterable[OffsetKey] = (),
         more: Iterator[list[OffsetKey]] | None = None,
+        ahead: Iterable[StateChange] = (),
     ) -> None:
         """Delete the committed offsets that `keys` name, and call `done` once, after this call has
         returned. An offset that a client commits again meanwhile is kept.
@@ -65,6 +66,8 @@ class OffsetDeletion:
 
         `more` has further slices of keys, for callers that cannot find all of them in one step of
         the event loop. The deletion of a slice begins when that of the one before is committed.
+
+        `ahead` has other records, which are written with the first tombstones.
         """
         self._done = done
         self._more = more
@@ -72,7 +75,7 @@ class OffsetDeletion:
         apart = {change.key for change in changes}
         self._queue([key for key in keys if key not in apart])
         changes += self._some(APPEND_BYTES - sum(map(size_of, changes)))
-        self._appender.submit(changes, self._written)
+        self._appender.submit([*ahead, *changes], self._written)
 
     def _queue(self, keys: list[OffsetKey]) -> None:
         self._left.extend([(key, self._values_of(key)) for key in keys])

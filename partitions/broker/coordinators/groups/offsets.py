@@ -67,16 +67,16 @@ class CommittedGroups:
         self.live_bytes = 0
         self._by_topic: dict[NameAndId, dict[str, int]] = {}
         """How many offsets each group has committed in each topic."""
-        self.first_sizes: dict[str, dict[str, bytes]] = {}
-        """The encoded records of `first_sizes`, by group and topic. They make no group exist, and
+        self.starts: dict[str, dict[str, bytes]] = {}
+        """The encoded `start_records`, by group and topic. They make no group exist, and
         are not part of `live_bytes`."""
-        self.first_sizes_bytes = 0
+        self.starts_bytes = 0
 
     def apply(self, change: StateChange) -> None:
         """Apply a record that was just committed, or read while loading the log."""
         key, value = change
         if isinstance(key, TopicKey):
-            self._first_size(key, value)
+            self._start(key, value)
             return
         committed = self.groups.get(key.group)
         if committed is None:
@@ -143,16 +143,16 @@ class CommittedGroups:
             committed.consumer[key] = value
             self.live_bytes += size_of(StateChange(key, value))
 
-    def _first_size(self, key: TopicKey, value: CommittedOffset | bytes | None) -> None:
+    def _start(self, key: TopicKey, value: CommittedOffset | bytes | None) -> None:
         assert not isinstance(value, CommittedOffset)
-        sizes = self.first_sizes.setdefault(key.group, {})
-        if key.topic in sizes:
-            self.first_sizes_bytes -= size_of(StateChange(key, sizes.pop(key.topic)))
+        values = self.starts.setdefault(key.group, {})
+        if key.topic in values:
+            self.starts_bytes -= size_of(StateChange(key, values.pop(key.topic)))
         if value is not None:
-            sizes[key.topic] = value
-            self.first_sizes_bytes += size_of(StateChange(key, value))
-        if not sizes:
-            del self.first_sizes[key.group]
+            values[key.topic] = value
+            self.starts_bytes += size_of(StateChange(key, value))
+        if not values:
+            del self.starts[key.group]
 
     def keys(self) -> Iterator[Key]:
         """Yield the key of every committed offset and group record that this partition of
@@ -163,13 +163,17 @@ class CommittedGroups:
             yield from committed.consumer
             for topic, partition in committed.offsets:
                 yield OffsetKey(group, topic, partition)
-        for group, sizes in self.first_sizes.items():
-            for topic in sizes:
+        for group, values in self.starts.items():
+            for topic in values:
                 yield TopicKey(group, topic)
 
     def topics(self) -> Iterable[NameAndId]:
         """Return the topics in which any group has a committed offset."""
         return self._by_topic.keys()
+
+    def has_offsets_in(self, group: str, name: str, topic_id: bytes) -> bool:
+        """Return whether a group has a committed offset in this topic."""
+        return any(group in self._by_topic.get((name, each), ()) for each in (topic_id, b""))
 
     def offsets_in(
         self, topics: Collection[NameAndId], groups_max: int, offsets_max: int
@@ -201,7 +205,7 @@ class CommittedGroups:
         """Return the latest committed value of the `__consumer_offsets` record with this key (an
         offset, or a group's encoded metadata), or None if there is none."""
         if type(key) is TopicKey:
-            return self.first_sizes.get(key.group, {}).get(key.topic)
+            return self.starts.get(key.group, {}).get(key.topic)
         committed = self.groups.get(key.group)
         if committed is None:
             return None

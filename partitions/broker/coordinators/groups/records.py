@@ -6,7 +6,7 @@ from 3 on the types in `assigned.records`. A value begins with the version of it
 value is a tombstone. Offsets are written in version 4, which has a field for the topic's id.
 Classic groups are written in version 3; their version 4 differs only in being flexible.
 
-Type 21001 is our own (`first_sizes`). Kafka's tools and earlier releases skip it.
+Type 21001 is our own (`start_records`). Kafka's tools and releases before 0.13.0 skip it.
 
 Most records are committed offsets. For speed, the usual ones are packed and unpacked directly.
 """
@@ -79,7 +79,7 @@ class GroupKey(NamedTuple):
 
 
 class TopicKey(NamedTuple):
-    """The key of the number of partitions that a topic had when a group began to read it."""
+    """The key of the record that says where a group starts in a topic."""
 
     group: str
     topic: str

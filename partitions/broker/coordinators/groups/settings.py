@@ -141,4 +141,4 @@ class CoordinatorSettings(NamedTuple):
     """Share groups take their values from the settings `group.share.*`."""
     streams_groups: StreamsGroupSettings = StreamsGroupSettings()
     reads_added_partitions: bool = False
-    """group.added.partitions.from.start: see `first_sizes`."""
+    """group.added.partitions.from.start: see `starts`."""

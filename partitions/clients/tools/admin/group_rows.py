@@ -104,6 +104,15 @@ class BelowStartRow(TypedDict):
     missed: int
 
 
+class UncommittedRow(TypedDict):
+    """A partition in which a consumer group has no commit."""
+
+    topic: str
+    partition: int
+    starts_at: str | None
+    """`log start`, `auto.offset.reset`, or None if the coordinator does not tell."""
+
+
 class OpenTransactionRow(TypedDict):
     """An open transaction that holds a group back in a partition."""
 
@@ -124,6 +133,7 @@ class StallsRow(TypedDict):
     rebalances: RebalancesRow | None
     open_transactions: list[OpenTransactionRow]
     below_log_start: list[BelowStartRow]
+    without_commit: list[UncommittedRow]
 
 
 class _Described(ProgressRow, StallsRow):

@@ -3,7 +3,7 @@
 What a broker cannot or may not tell is None. It never fails the description of a group.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from partitions.clients.kafka import (
     Client,
@@ -19,14 +19,18 @@ from partitions.clients.tools.admin.group_rows import (
     OpenTransactionRow,
     RebalancesRow,
     StallsRow,
+    UncommittedRow,
 )
 from partitions.protocol import wire
 
 _Activity = wire.describe_group_activity.DescribeGroupActivityResponse
 
 
-async def stalls(client: Client, groups: Mapping[str, GroupProgress]) -> dict[str, StallsRow]:
-    """Return each group's recent rebalances, the transactions in its way, and what it missed."""
+async def stalls(
+    client: Client, groups: Mapping[str, GroupProgress], share_groups: Collection[str]
+) -> dict[str, StallsRow]:
+    """Return each group's recent rebalances, the transactions in its way, what it missed, and where
+    it starts without a commit."""
     answers = await client.gather({group: _activity(client, group) for group in groups})
     # Kafka and earlier releases lack the request.
     activities = {group: x for group, x in answers.items() if not isinstance(x, ClientError)}
@@ -43,13 +47,43 @@ async def stalls(client: Client, groups: Mapping[str, GroupProgress]) -> dict[st
         if each.lag and each.offset is not None
     ]
     starts = await offsets.list_offsets(client, dict.fromkeys(behind, offsets.EARLIEST))
+    uncommitted = await _without_commit(
+        client, {group: each for group, each in groups.items() if group not in share_groups}
+    )
     return {
         group: {
             "rebalances": _rebalances(activities[group]) if group in activities else None,
             "open_transactions": rows[group],
             "below_log_start": _below_start(progress, starts),
+            "without_commit": uncommitted.get(group, []),
         }
         for group, progress in groups.items()
+    }
+
+
+async def _without_commit(
+    client: Client, groups: Mapping[str, GroupProgress]
+) -> dict[str, list[UncommittedRow]]:
+    """Ask for the offsets that a member would get in the partitions without a commit."""
+    wanted = {
+        group: [at for at, each in progress.partitions.items() if each.offset is None]
+        for group, progress in groups.items()
+    }
+    answers = await client.gather(
+        {group: offsets.committed(client, group, own) for group, own in wanted.items() if own}
+    )
+
+    def starts_at(group: str, at: TopicPartition) -> str | None:
+        if isinstance(answer := answers[group], ClientError) or at not in answer:
+            return None
+        return "auto.offset.reset" if answer[at].offset < 0 else "log start"
+
+    return {
+        group: [
+            {"topic": at.topic, "partition": at.partition, "starts_at": starts_at(group, at)}
+            for at in own
+        ]
+        for group, own in wanted.items()
     }
 
 

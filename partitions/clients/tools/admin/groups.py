@@ -141,7 +141,8 @@ async def _documents(
         {name: progress(client, x, _read_by(x, topics)) for name, x in streams.items()}
     )
     known = {name: x for name, x in answers.items() if isinstance(x, GroupProgress)}
-    stalled = await stalls(client, known)
+    shared = {name for name, kind in kinds.items() if kind is GroupProtocol.SHARE}
+    stalled = await stalls(client, known, shared)
     documents: dict[str, GroupDescription | ClientError] = {}
     for name, found in answers.items():
         group = groups[name]

@@ -48,6 +48,7 @@ from . import describe_coordinators as describe_coordinators
 from . import describe_delays as describe_delays
 from . import describe_delegation_token as describe_delegation_token
 from . import describe_group_activity as describe_group_activity
+from . import describe_group_starts as describe_group_starts
 from . import describe_groups as describe_groups
 from . import describe_health as describe_health
 from . import describe_log_dirs as describe_log_dirs
@@ -78,6 +79,7 @@ from . import find_coordinator as find_coordinator
 from . import get_telemetry_subscriptions as get_telemetry_subscriptions
 from . import heartbeat as heartbeat
 from . import import_batches as import_batches
+from . import import_group_starts as import_group_starts
 from . import import_room_state as import_room_state
 from . import import_scram_credentials as import_scram_credentials
 from . import incremental_alter_configs as incremental_alter_configs

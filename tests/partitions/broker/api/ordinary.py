@@ -142,6 +142,10 @@ def _own_requests(m: Any) -> dict[int, Any]:
         21011: lambda: m.DescribeHealthRequest(),  # noqa: PLW0108
         21110: lambda: m.EndDrainWaitRequest(),  # noqa: PLW0108
         21120: lambda: m.DescribeCoordinatorsRequest(topic="__consumer_offsets"),
+        21102: lambda: m.DescribeGroupStartsRequest(group_ids=["g"]),
+        21103: lambda: m.ImportGroupStartsRequest(
+            group_id="g", topics=[m.ImportedTopicStart(name="t", from_start=b"\x01")]
+        ),
         21101: lambda: m.DescribeGroupActivityRequest(group_id="g"),
         21100: lambda: m.ListClientsRequest(),  # noqa: PLW0108
         21007: lambda: m.ExportScramCredentialsRequest(),  # noqa: PLW0108

@@ -140,6 +140,7 @@ def test_what_is_advertised() -> None:
 OWN = dict.fromkeys(range(21000, 21012), (0, 0))
 OWN[21080] = (0, 0)
 OWN |= dict.fromkeys(range(21030, 21035), (0, 0))
+OWN |= dict.fromkeys((21102, 21103), (0, 0))
 OWN |= dict.fromkeys((21011, 21101), (0, 1)) | {21100: (0, 2)}
 OWN |= dict.fromkeys((21060, 21061, 21090, 21091, 21095, 21096, 21097, 21110, 21120), (0, 0))
 

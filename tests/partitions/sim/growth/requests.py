@@ -318,6 +318,7 @@ WIDEST = {
     ApiKey.DESCRIBE_GROUP_ACTIVITY: lambda c, r: changed(
         r, group_id=c.local_name("large-consumer"), include_members=True
     ),
+    ApiKey.DESCRIBE_GROUP_STARTS: lambda c, r: changed(r, group_ids=c.local_groups("simple")),
     ApiKey.OFFSET_FETCH: lambda c, r: repeated(
         r, "groups", "group_id", c.local_groups(*WITH_OFFSETS)
     ),
@@ -381,7 +382,7 @@ NARROW = {
     "for copies, or for what only the cluster of `features` has": """DESCRIBE_DELAYS
         CANCEL_DELAYED LIST_REFUSED RETRY_REFUSED DROP_REFUSED DESCRIBE_ROOM_STATE IMPORT_ROOM_STATE
         LIST_STORED_FOLDERS DESCRIBE_STORED_TOPIC RESUME_TIERING TAKE_OVER_OBJECT_STORE
-        IMPORT_BATCHES""",
+        IMPORT_BATCHES IMPORT_GROUP_STARTS""",
 }
 """The APIs that get only their ordinary request, which may be refused, by the reason."""
 NARROW_KEYS = [ApiKey[name] for names in NARROW.values() for name in names.split()]

@@ -136,7 +136,7 @@ def throwaway_groups(each_day, days):
         pass_days(services, 1)
     pass_days(services, 0)
     left = services.groups.at(0)
-    assert left._committed.first_sizes.keys() == set(left.ids())
+    assert left._committed.starts.keys() == set(left.ids())
     return refused, left.ids()
 
 

@@ -1,4 +1,4 @@
-"""Finds where a group starts in the partitions that were added after it began to read a topic."""
+"""Asks for the log start offsets of the partitions that a group reads from their start."""
 
 from collections.abc import Collection, Iterable
 from functools import partial
@@ -13,8 +13,19 @@ TopicIdPartition = tuple[bytes, int]
 async def log_starts(
     services: GroupServices, partitions: Collection[TopicIdPartition]
 ) -> dict[TopicIdPartition, int]:
-    """Return the partitions' log start offsets, or 0 where the leader does not answer."""
-    ask = partial(ask_watermarks, services.rpc, by_leader(services, partitions))
+    """Return the partitions' log start offsets, or 0 where no replica answers.
+
+    Without a leader, a follower is asked: a consumer that is sent below the log start offset would
+    fall back on its `auto.offset.reset`.
+    """
+    image, by_node = services.image(), by_leader(services, partitions)
+    led = {group for groups in by_node.values() for group in groups}
+    for topic_id, number in partitions:
+        topic = image.topics.get(topic_id)
+        if topic and (partition := topic.partitions[number]).group not in led:
+            if follower := next(filter(services.partitions.is_connected, partition.replicas), None):
+                by_node.setdefault(follower.node, []).append(partition.group)
+    ask = partial(ask_watermarks, services.rpc, by_node)
     starts = await Call[dict[int, int]](partial(ask, operation=LOG_STARTS))
     return {each: starts.get(services.groups.rewinds.group_of(*each), 0) for each in partitions}
 
