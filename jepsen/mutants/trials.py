@@ -121,6 +121,16 @@ SIMULATED: Final = (
     Trial("believe-a-clock-that-is-behind", "simulated", "life", "early-deletion"),
     Trial("merge-old-records-with-new", "simulated", "life", "late-deletion"),
     Trial("leave-erased-values-in-the-wal", "simulated", "life", "unerased-value"),
+    Trial("start-added-partitions-at-their-end", "simulated", "life", "skipped-record"),
+    Trial("overlook-empty-partitions", "simulated", "life", "skipped-record"),
+    Trial("overlook-new-topics", "simulated", "life", "skipped-record"),
+    Trial("send-groups-to-the-end", "simulated", "life", "skipped-record"),
+    Trial("take-every-partition-for-added", "simulated", "life", "unwanted-record"),
+    Trial("take-old-topics-for-new", "simulated", "life", "unwanted-record"),
+    Trial("take-every-young-topic-for-new", "simulated", "life", "unwanted-record"),
+    Trial("keep-the-starts-of-deleted-offsets", "simulated", "life", "unwanted-record"),
+    Trial("keep-the-starts-of-deleted-groups", "simulated", "life", "unwanted-record"),
+    Trial("send-groups-back-for-ever", "simulated", "life", "unwanted-record"),
 )
 SKIPPED: Final = "poll-skip int-poll-skip"
 """A record that consumers miss shows as one of these, before the final reads can call it lost."""

@@ -141,6 +141,8 @@ MEANINGS: Final = {
     "late-deletion": "records stayed although retention, a trim or a compaction had to delete them",
     "lost-job": "retention deleted records that it has to keep for a queue",
     "missing-dead-letter": "a rejected message did not become a dead letter",
+    "skipped-record": "a consumer group started behind records that it had to get",
+    "unwanted-record": "a consumer group got records from before it began, or got them again",
     "unerased-value": "a write-ahead log kept a value after its deletion or compaction",
     "shrunken-log": "a log ended before an offset that a consumer had reached",
     "skipped-offsets": "a fetch left out records that were not deleted",

@@ -5,7 +5,7 @@ from typing import Final
 
 from jepsen.simulated import tiering
 from jepsen.simulated.life.limits import DAY_MS, HOUR_MS, Settings
-from jepsen.simulated.life.state import Life, Trouble
+from jepsen.simulated.life.state import OFFSETS_RETENTION, Life, Trouble
 from partitions.clients.kafka import CONTROLLER, configs
 from partitions.clients.tools.admin.reassignments import pending_operations
 from partitions.protocol import wire
@@ -18,12 +18,14 @@ from partitions.testing.network import US
 MACHINES: Final = 6
 BROKERS_MIN: Final = 3
 MIB: Final = 1 << 20
+OFFSETS_CHECK_MS: Final = 700
 SETTINGS: Final = {
     **tiering.SETTINGS,
     "remote.log.manager.task.interval.ms": "500",
     "log.retention.check.interval.ms": "400",
     "log.dirs.free.bytes.min": str(32 * MIB),
     "auto.create.topics.enable": "false",
+    "offsets.retention.check.interval.ms": str(OFFSETS_CHECK_MS),
     "offsets.topic.num.partitions": "1",
     "share.coordinator.state.topic.num.partitions": "1",
 }
@@ -61,6 +63,8 @@ def first_file(random: Random) -> Settings:
         file |= LONE_COORDINATORS
     if random.random() < 0.05:
         file["group.share.keep.unfinished.records"] = "false"
+    if random.random() < 0.3:
+        file[OFFSETS_RETENTION] = "10080"
     return file
 
 
@@ -177,6 +181,7 @@ async def skip_days(life: Life, random: Random) -> str:
     """Let more or less than the default retention pass."""
     days = random.choice((6, 8, 8, 8, 8, 30))
     life.cluster.reactor.skipped_ms += days * DAY_MS
+    life.groups.skip_time(is_long=True)
     life.model.believe_clocks()
     return f"{days} days"
 
@@ -229,6 +234,7 @@ def _set_clocks(life: Life, error_ms: int, random: Random) -> str:
         broker.set_clock(error_ms)
     life.trouble = Trouble.WRONG_CLOCKS
     life.model.clock_error_ms = error_ms
+    life.groups.set_clocks_wrong()
     return f"by {error_ms // 1000:+} s on the brokers {[each.node for each in chosen]}"
 
 

@@ -5,9 +5,10 @@ from collections.abc import Iterator
 from random import Random
 from typing import Final
 
+from jepsen.simulated.life.group_model import DemandedOffsets
 from jepsen.simulated.life.model import GRACE_MS, ModelledRecord, ModelledTopic, RecordFate
 from jepsen.simulated.life.state import Life
-from partitions.clients.kafka import ClientError
+from partitions.clients.kafka import ClientError, TopicPartition
 from partitions.clients.kafka.groups import progress
 from partitions.clients.kafka.groups.descriptions import GroupProtocol
 from partitions.protocol.errors import ErrorCode
@@ -15,6 +16,8 @@ from partitions.testing.network import US
 from partitions.testing.reading import bounds, visible
 from raftlog.testing.disk import VirtualDisk
 
+OWED: Final = "records that a group must get"
+FORBIDDEN: Final = "records that a group must not get"
 ERASURE_MS: Final = 120_000
 _VALUE: Final = re.compile(rb"<value \d+>")
 
@@ -75,6 +78,30 @@ def _describe(
         f"In force: retention.ms={limits.age_ms}, retention.bytes={limits.size_bytes}, "
         f"cleanup.policy={','.join(sorted(limits.policy))}. Queues: {', '.join(queues) or 'none'}"
     )
+
+
+async def delivery(
+    life: Life,
+    group: str,
+    at: TopicPartition,
+    position: int,
+    demanded: DemandedOffsets,
+    *,
+    is_overtaken: bool,
+) -> bool:
+    """Check what a group's member gets if it reads a partition from `position`, and return whether
+    it gets anything. If it `is_overtaken` by retention, it need not get anything."""
+    _, found = await _read(life, *at)
+    owed = [] if is_overtaken else [each for each in found if each >= demanded.owed_from]
+    forbidden = [each for each in found if each < demanded.forbidden_below]
+    life.findings.checked[OWED] += len(owed)
+    life.findings.checked[FORBIDDEN] += len(forbidden)
+    begins = f"at {life.now().uptime_ms / 1000} s, {group} starts at {position} in {at.topic}"
+    if skipped := [each for each in owed if each < position]:
+        life.findings.add("skipped-record", f"{begins}-{at.partition}, and misses {skipped}")
+    if unwanted := [each for each in forbidden if each >= position]:
+        life.findings.add("unwanted-record", f"{begins}-{at.partition}, and gets {unwanted}")
+    return any(each >= position for each in found)
 
 
 async def has_topic(life: Life, group: str, topic: str) -> bool:

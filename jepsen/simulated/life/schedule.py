@@ -11,7 +11,7 @@ NAME: Final = "life"
 DRAWS: Final = 18
 FIRST: Final = ("create-queue", "work", "create-topic")
 EXPIRY: Final = ("skip-days", "wait")
-LAST: Final = ("write", *EXPIRY)
+LAST: Final = ("write", *EXPIRY, "consume")
 BEFORE: Final = {
     "fill-disks": ("create-queue",),
     "set-clocks-ahead": ("create-short-topic",),
@@ -32,6 +32,15 @@ AFTER: Final = {
     "set-clocks-back": ("backfill", "repair"),
 }
 """Most often, a step comes between those of `BEFORE` and `AFTER`, which show its effect."""
+OF_GROUPS: Final = (
+    *["consume"] * 3,
+    *["subscribe", "forget-offsets"] * 2,
+    "deploy-consumer",
+    "grow-under-groups",
+    "watch",
+)
+GROUP_STEPS: Final = 8
+"""So many of `OF_GROUPS` are added to the draws, and so take no other step's place."""
 PAUSES_S: Final = (0, 0, 0.3, 1)
 
 
@@ -48,7 +57,9 @@ def draw(random: Random) -> Iterator[ScheduledFault]:
 
 
 def _names(random: Random) -> Iterator[str]:
-    for name in _choose(STEPS, DRAWS, random):
+    names = _choose(STEPS, DRAWS, random) + random.sample(OF_GROUPS, GROUP_STEPS)
+    random.shuffle(names)
+    for name in names:
         is_shown = random.random() < 0.85
         yield from BEFORE.get(name, ()) if is_shown else ()
         yield name

@@ -7,9 +7,11 @@ from itertools import count
 from typing import Final
 
 from jepsen.simulated.findings import Findings
+from jepsen.simulated.life.group_model import GroupModel, ResetPolicy
 from jepsen.simulated.life.limits import Settings
 from jepsen.simulated.life.model import Now, RetentionModel
 from jepsen.simulated.mistakes import until
+from partitions.clients.kafka.offsets import CommittingMember
 from partitions.testing.client import SimClient
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import SETTLE_US, Violation
@@ -17,6 +19,14 @@ from partitions.testing.copies import SETTLE_US, Violation
 CHECKED: Final = "checks of retention"
 SPREAD_US: Final = 200_000
 """What brokers have begun under former settings is done after this long."""
+NEVER_COMMITS: Final = "dashboard"
+POLICIES: Final = {
+    "billing": ResetPolicy.LATEST,
+    "audit": ResetPolicy.EARLIEST,
+    NEVER_COMMITS: ResetPolicy.LATEST,
+}
+"""The consumer groups, with their `auto.offset.reset`."""
+OFFSETS_RETENTION: Final = "offsets.retention.minutes"
 
 
 class Trouble(Enum):
@@ -33,6 +43,9 @@ class Life:
     def __init__(self, cluster: SimCluster, first_file: Settings) -> None:
         self.cluster = cluster
         self.model = RetentionModel(self.now, first_file)
+        self.groups = GroupModel(POLICIES, offsets_expire=OFFSETS_RETENTION in first_file)
+        self.members: dict[str, CommittingMember] = {}
+        """The members of the consumer groups that have one."""
         self.findings = Findings(CHECKED)
         self.files: dict[int, Settings] = {}
         """For each broker of the cluster, the lines of its file that concern retention."""

@@ -5,7 +5,7 @@ from functools import partial
 from random import Random
 from typing import Final, NamedTuple
 
-from jepsen.simulated.life import brokers, queues, topics
+from jepsen.simulated.life import brokers, consumers, queues, topics
 from jepsen.simulated.life.model import GRACE_MS
 from jepsen.simulated.life.state import Life, Trouble
 
@@ -63,6 +63,12 @@ STEPS: Final = {
     "switch-dead-letters": LifeStep(queues.switch_dead_letters, 1.5),
     "delete-group": LifeStep(queues.delete_group, 1, [FULL, CLOCKS]),
     "delete-offsets": LifeStep(queues.delete_offsets, 1, [FULL, CLOCKS]),
+    "consume": LifeStep(consumers.consume, 0),
+    "deploy-consumer": LifeStep(consumers.deploy, 0),
+    "subscribe": LifeStep(consumers.subscribe, 0),
+    "grow-under-groups": LifeStep(consumers.grow, 0),
+    "forget-offsets": LifeStep(consumers.forget, 0),
+    "watch": LifeStep(consumers.watch, 0),
     "configure-cluster": LifeStep(brokers.configure_cluster, 1.5, ANY),
     "edit-files": LifeStep(brokers.edit_files, 1.5),
     "restart-broker": LifeStep(brokers.restart, 0.7, [FULL, CLOCKS]),

@@ -71,6 +71,7 @@ async def add(life: Life, name: str, kind: Settings, random: Random) -> Modelled
     async with life.changing():
         await life.client.create_topic(name, partitions, REPLICAS, settings)
     topic = life.model.topics[name] = ModelledTopic(name, settings, [[] for _ in range(partitions)])
+    life.groups.create_topic(name, partitions, has_wrong_clocks=life.model.clock_error_ms != 0)
     return topic
 
 
@@ -84,6 +85,7 @@ async def remove(life: Life, topic: ModelledTopic) -> None:
 def forget(life: Life, topic: ModelledTopic) -> None:
     """Tell the model that a topic was deleted."""
     del life.model.topics[topic.name]
+    life.groups.delete_topic(topic.name)
     life.erased |= {record.value for record in topic.records()}
 
 
@@ -123,6 +125,7 @@ async def send(
         unnoticed_lag_ms=life.model.unnoticed_lag_ms,
     )
     topic.partitions[partition].append(record)
+    life.groups.ends[topic.name][partition] = offset + 1
 
 
 async def fill(life: Life, topic: ModelledTopic, random: Random) -> None:
@@ -187,6 +190,7 @@ async def add_partition(life: Life, random: Random) -> str:
     async with life.changing():
         await topics.grow(life.client, topic.name, len(topic.partitions) + 1, idempotent=True)
     topic.partitions.append([])
+    life.groups.ends[topic.name].append(0)
     await send(life, topic, len(topic.partitions) - 1, b"")
     return topic.name
 

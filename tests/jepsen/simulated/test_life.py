@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from jepsen.simulated import SimulationPlan, run_seed
-from jepsen.simulated.life import limits, model
+from jepsen.simulated.life import checks, group_model, limits, model
 from jepsen.simulated.life.model import (
     CALL_TIMEOUT_MS,
     GRACE_MS,
@@ -38,6 +38,7 @@ def test_the_cluster_agrees_with_the_model(seeds: range) -> None:
         assert outcome.verdict.valid, (outcome.plan.command(), outcome.verdict.anomalies)
         checked.update(outcome.verdict.figures[CHECKED])
     assert checked[RecordFate.MUST_EXIST.value] and checked[RecordFate.MUST_BE_GONE.value]
+    assert checked[checks.OWED] and checked[checks.FORBIDDEN]
 
 
 @pytest.mark.parametrize(
@@ -74,7 +75,7 @@ def test_every_step_is_drawn() -> None:
 
 def test_the_model_shares_no_code_with_the_broker() -> None:
     imported = set()
-    for module in (model, limits):
+    for module in (model, limits, group_model):
         for node in ast.walk(ast.parse(Path(str(module.__file__)).read_text())):
             if isinstance(node, ast.Import):
                 imported |= {each.name for each in node.names}
