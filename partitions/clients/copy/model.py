@@ -230,6 +230,10 @@ class CopiedGroup(Struct, frozen=True, omit_defaults=True):
     queue_topics: list[str] | None = None
     """The ids of the topics that the source has recorded for this queue. It is None for any other
     group, and for data before 0.14.0 or from a cluster that records none."""
+    starts: dict[str, list[int]] = {}
+    """By topic id, the partitions without an offset that a consumer group reads from their start.
+    A topic is also listed without such partitions, if the group reads it but only has offsets in
+    other topics."""
 
     def topics_of_queue(self, ids: Mapping[str, str]) -> list[str]:
         """Return the ids of the topics whose unfinished messages retention must keep for this

@@ -289,6 +289,7 @@ def _started(
 ) -> Iterator[CopyFinding]:
     """Report the partitions that a group has `read` by the later point, but gets no offset in."""
     first = read.keys() - offsets_in(restored, topics).keys()
+    first = {at for at in first if at.partition not in restored.starts.get(at.topic_id, ())}
     starts_early = new.is_share and restored.settings.get(_SHARE_RESET, "earliest") == "earliest"
     if first and not starts_early:
         # For a group that does not exist, `reset-offsets` would create a consumer group.

@@ -62,7 +62,8 @@ async def groups_to_restore(
                 findings.append(notice(FindingKind.GROUP_ACTIVE, group.name, topic=topic.name))
         offsets = [each for each in group.offsets if each.topic_id not in unused]
         of_queue = [each for each in group.queue_topics or () if each not in unused]
-        groups.append(replace(group, offsets=offsets, queue_topics=of_queue))
+        starts = {id: numbers for id, numbers in group.starts.items() if id not in unused}
+        groups.append(replace(group, offsets=offsets, queue_topics=of_queue, starts=starts))
     if obstacles:
         raise CopyRefused(
             f"the members of group {some_of(obstacles)} would read "

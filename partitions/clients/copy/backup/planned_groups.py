@@ -28,8 +28,8 @@ from partitions.protocol.internal_topics import CONSUMER_OFFSETS
 def plan_groups(plan: RestorePlan) -> tuple[list[CopiedGroup], list[CopyFinding]]:
     """Return the consumer and share groups to restore, and the findings about their offsets.
 
-    If the user restores only some topics, a group is included if it has offsets in one of them, is
-    the queue of one, or has the same name as one.
+    If the user restores only some topics, a group is included if it has begun to read one of them,
+    is the queue of one, or has the same name as one.
     """
     base = plan.points.base
     supplied: dict[int, tuple[RecoveryPoint, set[str]]] = {base.index: (base, set())}
@@ -50,7 +50,8 @@ def plan_groups(plan: RestorePlan) -> tuple[list[CopiedGroup], list[CopyFinding]
             of_queue = [each for each in group.topics_of_queue(by_name) if each in ids]
             if group.is_share:
                 own += _in_added_partitions(plan, {each.topic_id for each in own})
-            if own or of_queue or group.name in names or is_whole:
+            starts = {} if group.is_share else _starts(plan, group, ids)
+            if own or starts or of_queue or group.name in names or is_whole:
                 kept, about = _within(plan, group, own)
                 findings += about
                 known = found.get(group.name)
@@ -62,10 +63,23 @@ def plan_groups(plan: RestorePlan) -> tuple[list[CopiedGroup], list[CopyFinding]
                     is_share=is_share,
                     offsets=offsets,
                     queue_topics=of_queue or None,
+                    starts=(known.starts if known else {}) | starts,
                 )
     for interval in plan.intervals():
         _add_first_offsets(found, interval)
     return list(found.values()), findings
+
+
+def _starts(plan: RestorePlan, group: CopiedGroup, ids: Collection[str]) -> dict[str, list[int]]:
+    """Return a consumer group's starts in these topics, with the partitions that were added after
+    its point."""
+    found = {}
+    for topic_id in sorted({*group.starts, *[each.topic_id for each in group.offsets]} & {*ids}):
+        count = len(plan.sources[topic_id].topic.partitions)
+        added = range(count, len(plan.topics[topic_id].partitions))
+        if added or topic_id in group.starts:
+            found[topic_id] = sorted({*group.starts.get(topic_id, ()), *added})
+    return found
 
 
 def _in_added_partitions(plan: RestorePlan, ids: Iterable[str]) -> Iterator[CopiedOffset]:
@@ -117,16 +131,22 @@ def _add_first_offsets(groups: dict[str, CopiedGroup], interval: Interval) -> No
         known = earlier.get(later.name, later)
         if known.offsets and known.is_share != later.is_share:
             continue
-        group = groups.get(later.name) or replace(known, offsets=[], queue_topics=None)
+        group = groups.get(later.name) or replace(known, offsets=[], queue_topics=None, starts={})
         lacking = offsets_in(later, topics).keys() - offsets_in(group, topics).keys()
         added = [CopiedOffset(*at, starts[at]) for at in sorted(lacking) if at in starts]
         of_queue = new_ids.intersection(later.topics_of_queue(by_name))
-        if added or of_queue or later.name in created:
+        begun = {
+            topic_id: sorted({*group.starts.get(topic_id, ()), *fresh})
+            for topic_id, numbers in later.starts.items()
+            if (fresh := [n for n in numbers if (topic_id, n) in starts])
+        }
+        if added or begun or of_queue or later.name in created:
             groups[later.name] = replace(
                 group,
                 is_share=later.is_share,
                 offsets=[*group.offsets, *added],
                 queue_topics=sorted(of_queue.union(group.queue_topics or ())) or None,
+                starts=group.starts | begun,
             )
 
 

@@ -306,13 +306,17 @@ def _with_missing_groups(
 def _with_offsets(
     groups: list[CopiedGroup], earlier: Iterable[CopiedGroup], topic_ids: Collection[str]
 ) -> list[CopiedGroup]:
-    """Return `groups`, extended by the offsets that `earlier` groups have in these topics."""
+    """Return `groups`, extended by the offsets and starts of `earlier` groups in these topics."""
     found = {group.name: group for group in groups}
     for group in earlier:
-        if kept := [each for each in group.offsets if each.topic_id in topic_ids]:
-            now = found.get(group.name, replace(group, offsets=[]))
+        kept = [each for each in group.offsets if each.topic_id in topic_ids]
+        starts = {id: numbers for id, numbers in group.starts.items() if id in topic_ids}
+        if kept or starts:
+            now = found.get(group.name, replace(group, offsets=[], starts={}))
             is_share = now.is_share if now.offsets else group.is_share
-            found[group.name] = replace(now, is_share=is_share, offsets=[*now.offsets, *kept])
+            found[group.name] = replace(
+                now, is_share=is_share, offsets=[*now.offsets, *kept], starts=starts | now.starts
+            )
     return [found[name] for name in sorted(found)]
 
 

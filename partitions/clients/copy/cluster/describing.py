@@ -53,7 +53,7 @@ from partitions.clients.kafka import (
 from partitions.clients.kafka import users as credentials
 from partitions.clients.kafka.acls import describe_request
 from partitions.clients.kafka.configs import ConfigOwnerType
-from partitions.clients.kafka.groups import descriptions, progress
+from partitions.clients.kafka.groups import descriptions, progress, starts
 from partitions.clients.kafka.pipeline import IN_FLIGHT_MAX
 from partitions.protocol import wire
 from partitions.protocol.errors import ErrorCode
@@ -132,8 +132,14 @@ async def describe_cluster(
     # The order matters: group offsets and delay states, then the partitions' end offsets, and the
     # end of the schemas last. Each then only refers to data that lies within the ends which are
     # read after it.
-    before, positions, denied, missing, _ = await group_positions(
-        client, known, broker=broker, saved=saved, waits=waits_for_groups, phase=phase
+    before, positions, denied, missing, _, begun = await group_positions(
+        client,
+        known,
+        broker=broker,
+        saved=saved,
+        waits=waits_for_groups,
+        phase=phase,
+        with_starts=True,
     )
     phase.begin(f"reading the {role}'s topics")
     registry = await (finder or RegistryFinder(client)).name(before)
@@ -166,7 +172,7 @@ async def describe_cluster(
         cluster_id=after.cluster_id or "unknown",
         taken_ms=taken_ms,
         topics=await delay_topics.with_states(client, topics, states, ids),
-        groups=groups_in(positions, watermarks, topics),
+        groups=groups_in(positions, watermarks, topics, begun),
         omitted=denied,
         denied=denied,
         left_out=list(topics_of(after, lambda name: not is_chosen(name))),
@@ -204,7 +210,11 @@ async def with_entries(
     secrets = [key for key, value in settings.items() if value is None]
     said[CopySubject.SETTING] += [f"{_SECRET} {key} cannot be read" for key in secrets]
     omitted = [*found.omitted, *[text for subject in reads for text in said[subject]]]
-    groups = {each.name: replace(each, settings={}) for each in found.groups if each.offsets}
+    groups = {
+        each.name: replace(each, settings={})
+        for each in found.groups
+        if each.offsets or each.starts
+    }
     for name, own in (read[CopySubject.GROUP_SETTING] or {}).items():
         groups[name] = replace(groups.get(name, CopiedGroup(name)), settings=own)
     groups |= await _with_queue_topics(client, groups, found.topics)
@@ -482,6 +492,8 @@ class GroupPositions(NamedTuple):
     """See `ClusterDescription.missing_groups`."""
     is_doubted: bool
     """See `ClusterDescription.is_doubted`."""
+    begun: dict[str, starts.GroupStarts]
+    """The starts of the consumer groups, if they were asked for."""
 
     def complete(self) -> _Positions:
         """Return the positions, or raise a retriable ClientError if a coordinator's are missing."""
@@ -501,6 +513,7 @@ async def group_positions(
     waits: bool = True,
     listing: _Listing | None = None,
     phase: Phase | None = None,
+    with_starts: bool = False,
 ) -> GroupPositions:
     """Read the offsets of all groups whose coordinators answer, as `positions_by_name` does. With
     `waits`, the coordinators have the client's timeout for that.
@@ -515,10 +528,11 @@ async def group_positions(
     before, listed, is_complete = listing or await _listed_groups(
         broker, client if waits else brief
     )
-    seen = {group.name: group.is_share for group in known if group.offsets}
+    seen = {group.name: group.is_share for group in known if group.offsets or group.starts}
     seen |= {each.group: each.type == descriptions.GroupProtocol.SHARE for each in listed}
     kinds = {group.name: group.is_share for group in saved if group.offsets} | seen
     found: _Positions = {}
+    begun: dict[str, starts.GroupStarts] = {}
     denied: list[str] = []
     missing: list[str] = []
     phase = phase or Phase()
@@ -527,7 +541,14 @@ async def group_positions(
     share_groups = [key for key in kinds.items() if key[1]]
     for some in [*pages(consumer_groups, _GROUPS_PER_STEP), *pages(share_groups, IN_FLIGHT_MAX)]:
         asking = client if waits and is_complete else brief
-        for key, own in (await _positions_of_all(asking, some, stable_in)).items():
+        answers = await _positions_of_all(asking, some, stable_in)
+        names = [key[0] for key, own in answers.items() if isinstance(own, dict) and not key[1]]
+        for name, said in (await starts.of_all(asking, names if with_starts else ())).items():
+            if isinstance(said, ClientError):
+                answers[name, False] = said
+            elif said:
+                begun[name] = said
+        for key, own in answers.items():
             if not isinstance(own, ClientError):
                 if own:
                     found[key] = own
@@ -543,9 +564,9 @@ async def group_positions(
                 raise own
         phase.advance(len(some))
     if is_complete:
-        return GroupPositions(before, found, sorted(denied), None, broker.is_doubted)
+        return GroupPositions(before, found, sorted(denied), None, broker.is_doubted, begun)
     denied.append(str(missing_groups_fault(missing)))
-    return GroupPositions(before, found, sorted(denied), sorted(missing), broker.is_doubted)
+    return GroupPositions(before, found, sorted(denied), sorted(missing), broker.is_doubted, begun)
 
 
 async def _positions_of_all(
@@ -705,9 +726,12 @@ async def _with_later_lags(
 
 
 def groups_in(
-    positions: _Positions, watermarks: Mapping[TopicPartition, int], topics: Sequence[SourceTopic]
+    positions: _Positions,
+    watermarks: Mapping[TopicPartition, int],
+    topics: Sequence[SourceTopic],
+    begun: Mapping[str, starts.GroupStarts],
 ) -> list[CopiedGroup]:
-    """Return the groups that have offsets in `topics`, with those offsets."""
+    """Return the groups that have offsets or starts in `topics`, with those."""
     by_name, groups = {topic.name: topic for topic in topics}, {}
     for (name, is_share), own in positions.items():
         committed = []
@@ -721,6 +745,15 @@ def groups_in(
                 )
         if committed:
             groups[name] = CopiedGroup(name, is_share, committed)
+    for name, by_topic in begun.items():
+        offsets_of, uncommitted = positions.get((name, False), {}), {}
+        has_offsets = {each.topic for each in offsets_of}
+        for topic in [by_name[each] for each in sorted(by_topic) if each in by_name]:
+            numbers = [n for n in by_topic[topic.name] if (topic.name, n) not in offsets_of]
+            if numbers or (has_offsets and topic.name not in has_offsets):
+                uncommitted[topic.id] = numbers
+        if uncommitted:
+            groups[name] = replace(groups.get(name, CopiedGroup(name)), starts=uncommitted)
     return [groups[name] for name in sorted(groups)]
 
 

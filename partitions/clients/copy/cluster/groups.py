@@ -7,7 +7,7 @@ from partitions.clients.copy import refusals
 from partitions.clients.copy.cluster.security import refusal
 from partitions.clients.copy.cluster.state import StateWriter
 from partitions.clients.copy.findings import FindingKind, difference
-from partitions.clients.copy.model import CopiedGroup, CopiedOffset
+from partitions.clients.copy.model import ClusterDescription, CopiedGroup, CopiedOffset
 from partitions.clients.copy.phases import Phase, for_each
 from partitions.clients.kafka import (
     ALL_ERRORS,
@@ -17,7 +17,7 @@ from partitions.clients.kafka import (
     TopicPartition,
     offsets,
 )
-from partitions.clients.kafka.groups import progress, resets
+from partitions.clients.kafka.groups import progress, resets, starts
 from partitions.clients.kafka.groups.descriptions import GroupProtocol
 from partitions.clients.kafka.groups.progress import GroupPosition
 from partitions.protocol.errors import ErrorCode
@@ -95,11 +95,40 @@ class GroupWriter:
         self._phase = phase
         self._state = state
         self._written: dict[str, Offsets] = {}
+        self._starts: dict[str, dict[str, list[int] | None]] = {}
+        """The starts that were written, by group and topic. None has to be written again."""
 
     def forget(self) -> None:
         """Clear the cache of group offsets written to the target cluster. The next `write` then
         also checks the groups whose offsets have not changed in the source."""
         self._written = {}
+        self._starts = {name: dict.fromkeys(own) for name, own in self._starts.items()}
+
+    async def write_starts(self, source: ClusterDescription, names: Mapping[str, str]) -> None:
+        """Copy where the groups start without a commit, unless that is unchanged since the last
+        call. `names` has the names of the copies, by the ids of their topics in the source."""
+        wanted: dict[str, starts.GroupStarts] = {}
+        if source.missing_groups is None and not source.is_doubted:
+            wanted = {name: {topic: [] for topic in own} for name, own in self._starts.items()}
+        for group in [each for each in source.groups if each.starts]:
+            own = {names[id]: numbers for id, numbers in group.starts.items() if id in names}
+            wanted[group.name] = wanted.get(group.name, {}) | own
+
+        async def write(name: str) -> None:
+            await self._state.attempt(
+                refusals.of_offsets(name), self._write_starts(name, wanted[name])
+            )
+
+        changed = [name for name, own in wanted.items() if own != self._starts.get(name, {})]
+        await for_each(self._client, changed, write)
+        listed = {group.name for group in source.groups if group.starts}
+        for name in wanted.keys() - listed:
+            if self._starts.get(name) == wanted[name]:
+                del self._starts[name]
+
+    async def _write_starts(self, group: str, wanted: starts.GroupStarts) -> None:
+        await starts.copy(self._client, group, wanted)
+        self._starts[group] = {**wanted}
 
     async def write(self, groups: list[tuple[CopiedGroup, Offsets]]) -> None:
         """Commit the given offsets of each group, skipping groups that are unchanged since the last

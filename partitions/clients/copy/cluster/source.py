@@ -141,7 +141,9 @@ class ClusterSource:
             found = replace(found, topics=topics)
         missing = set(self._groups if found.is_doubted else found.missing_groups or ())
         self._groups = {name: group for name, group in self._groups.items() if name in missing}
-        self._groups |= {group.name: group for group in found.groups if group.offsets}
+        self._groups |= {
+            group.name: group for group in found.groups if group.offsets or group.starts
+        }
         self._lacks_groups = found.missing_groups is not None or found.is_doubted
         self._sees_all_groups = HIDDEN_GROUPS not in found.omitted
         self._topics = {topic.id: topic for topic in found.topics}

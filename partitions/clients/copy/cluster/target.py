@@ -650,7 +650,9 @@ class ClusterTarget:
         await self.state.group_settings(source)
         offsets_by_group = [(group, self._offsets(group, positions)) for group in source.groups]
         await self._groups.write(offsets_by_group)
-        await self._queues.write(source, {id: each.name for id, each in self._topics.items()})
+        names = {id: each.name for id, each in self._topics.items()}
+        await self._groups.write_starts(source, names)
+        await self._queues.write(source, names)
         counts = len(source.users), len(source.quotas), len(source.acls)
         self.phase.begin("writing {:,} credentials, {:,} quotas and {:,} ACLs".format(*counts))
         await self.state.security(source)

@@ -7,7 +7,7 @@ records [-1, 20]. Any other offset found in the target is the group's own commit
 never goes below it.
 """
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Collection, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final
 
@@ -35,6 +35,7 @@ from partitions.clients.copy.phases import Phase, for_each
 from partitions.clients.kafka import Client, ClientError, TopicPartition, imports, offsets, results
 from partitions.clients.kafka.groups import descriptions, resets
 from partitions.clients.kafka.groups.progress import GroupPosition
+from partitions.clients.kafka.groups.starts import GroupStarts
 from partitions.protocol.errors import ErrorCode
 from partitions.protocol.wire import ApiKey
 
@@ -90,8 +91,14 @@ class GroupFollower(GroupWriter):
             self._client = self._patient
 
     async def _write(self, group: CopiedGroup, wanted: Offsets) -> None:
+        await self._if_coordinated(super()._write(group, wanted))
+
+    async def _write_starts(self, group: str, wanted: GroupStarts) -> None:
+        await self._if_coordinated(super()._write_starts(group, wanted))
+
+    async def _if_coordinated(self, work: Awaitable[None]) -> None:
         try:
-            await super()._write(group, wanted)
+            await work
         except ClientError as error:
             if error.code not in _NO_COORDINATOR:
                 raise

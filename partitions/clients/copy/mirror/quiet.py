@@ -106,7 +106,11 @@ class QuietCheck:
         client = self._broker.client
         listed = await descriptions.list_all_groups(client, metadata)
         found = await describing.group_positions(
-            client, known.groups, broker=self._broker, listing=(metadata, listed, True)
+            client,
+            known.groups,
+            broker=self._broker,
+            listing=(metadata, listed, True),
+            with_starts=True,
         )
         topics = {topic.name: topic for topic in known.topics}
         watermarks = {
@@ -117,9 +121,10 @@ class QuietCheck:
             if (topic := topics.get(name)) and number < len(topic.partitions)
             if (span := topic.partitions[number])
         }
-        groups = describing.groups_in(found.positions, watermarks, known.topics)
-        expected = [(each.name, each.offsets) for each in known.groups if each.offsets]
-        return found.denied == known.denied and [(g.name, g.offsets) for g in groups] == expected
+        groups = describing.groups_in(found.positions, watermarks, known.topics, found.begun)
+        expected = [(g.name, g.offsets, g.starts) for g in known.groups if g.offsets or g.starts]
+        present = [(g.name, g.offsets, g.starts) for g in groups]
+        return found.denied == known.denied and present == expected
 
 
 async def _unless_failing(check: Awaitable[bool]) -> bool:
