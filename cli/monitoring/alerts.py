@@ -59,11 +59,25 @@ def _in_store(query: str) -> str:
 _AT: Final = "{{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{ end }}"
 _JOB: Final = "{{ $labels.job }}"
 _SOON_S: Final = int(EXPIRES_SOON.total_seconds())
-_LAG: Final = 'max by (job, group) (quorate_group_lag_records{group!=""})'
 _WITH_OWN_ALERT: Final = (
     f"{OUTAGES}|broker_slow|certificate_expires|disk_full|draining|waiting_room_keeps_records"
 )
 _PLACE: Final = "job, group, topic, partition"
+_BEHIND_S: Final = 600
+
+
+def _of_share_group(query: str) -> str:
+    return f"sum by (job, group) ({query})"
+
+
+def _falls_behind(age: str) -> str:
+    """Return a PromQL query for the partitions whose lag is old, unless its age has fallen by a
+    minute within ten. A group that catches up, as after a pause, needs no attention."""
+    lately, before = (
+        f"max by ({_PLACE}) (max_over_time({age}{{}}[5m]{shift}))" for shift in ("", " offset 10m")
+    )
+    return f"max by ({_PLACE}) ({age}{{}}) > {_BEHIND_S} unless {lately} < {before} - 60"
+
 
 BROKERS: Final = (
     Alert(
@@ -280,33 +294,38 @@ CLIENTS: Final = (
     Alert(
         "QuorateGroupLagging",
         WARNING,
-        f"{_LAG} > 1000 unless {_LAG}"
-        " < sum by (job, group) (delta(quorate_group_committed_offset{}[5m]))",
-        "10m",
-        "Group {{ $labels.group }} is {{ $value | humanize }} records behind, more than it has "
-        "read in five minutes.",
+        f"max by (job, group) (({_falls_behind('quorate_group_lag_age_seconds')})"
+        f" and on ({_PLACE}) changes(quorate_group_committed_offset{{}}[10m]) > 0)",
+        "15m",
+        "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind, and does not catch "
+        "up.",
         "a-group-lags",
     ),
     Alert(
         "QuorateGroupStuck",
         WARNING,
-        f"max by ({_PLACE}) (quorate_group_lag{{}}) > 100"
-        " and on (job, group) quorate_group_members{} > 0"
-        f" unless max by ({_PLACE}) (changes(quorate_group_committed_offset{{}}[10m])) > 0",
-        "10m",
-        "Group {{ $labels.group }} has members, but commits nothing in "
-        "{{ $labels.topic }}-{{ $labels.partition }}.",
+        f"max by ({_PLACE}) (quorate_group_stalled_seconds{{}}) > {_BEHIND_S}"
+        # A share group may take long for a record, or pause before it tries again.
+        f" unless on ({_PLACE}) (quorate_share_group_locked_records{{}} > 0"
+        " or quorate_share_group_backoff_records{} > 0)",
+        "5m",
+        "Group {{ $labels.group }} has left a record of {{ $labels.topic }}-"
+        "{{ $labels.partition }} waiting for {{ $value | humanizeDuration }}.",
         "a-group-lags",
     ),
     Alert(
         "QuorateShareGroupLagging",
         WARNING,
-        "sum by (job, group) (quorate_share_group_lag{}) > 1000 unless"
-        " sum by (job, group) (quorate_share_group_lag{})"
-        " < sum by (job, group) (increase(quorate_share_group_deliveries_total{}[5m]))",
-        "10m",
-        "Share group {{ $labels.group }} is {{ $value | humanize }} records behind, more than it "
-        "got in five minutes.",
+        f"max by (job, group) ({_falls_behind('quorate_share_group_lag_age_seconds')})"
+        f" and {_of_share_group('increase(quorate_share_group_deliveries_total{}[10m])')} > 0"
+        # One old record that is being retried is no backlog.
+        f" unless {_of_share_group('quorate_share_group_lag{}')}"
+        f" <= {_of_share_group('increase(quorate_share_group_deliveries_total{}[5m])')}"
+        f" + {_of_share_group('quorate_share_group_locked_records{}')}"
+        f" + {_of_share_group('quorate_share_group_backoff_records{}')}",
+        "15m",
+        "Share group {{ $labels.group }} is {{ $value | humanizeDuration }} behind, and does not "
+        "catch up.",
         "a-group-lags",
     ),
     Alert(

@@ -205,6 +205,17 @@ _TOPICS: Final = {
             _top(f"max by (group, topic, partition) (quorate_group_lag{{{_BOTH}}})"),
         ),
         _of_groups(
+            "Age of the lag in all topics",
+            "s",
+            f"max by (group) (quorate_group_lag_age_max_seconds{{{_GROUP}}})",
+        ),
+        _plot(
+            "Age of the lag by partition",
+            "s",
+            "{{group}}: {{topic}}-{{partition}}",
+            _top(f"max by (group, topic, partition) (quorate_group_lag_age_seconds{{{_BOTH}}})"),
+        ),
+        _of_groups(
             "Records consumed",
             "cps",
             f"sum by (group) (clamp_min(deriv(quorate_group_committed_offset{{{_BOTH}}}{_OVER}),"
@@ -222,11 +233,20 @@ _TOPICS: Final = {
             {
                 "{{of}} above the limit of rows": "sum by (of) (quorate_metrics_rows_left_out{})",
                 "unknown lags": "sum(quorate_group_lags_unknown{})",
+                "unknown ages": "sum(quorate_group_lag_ages_unknown{})",
             },
         ),
     ),
     "Share groups": (
         _of_groups("Lag", "short", f"sum by (group) (quorate_share_group_lag{{{_BOTH}}})"),
+        _plot(
+            "Age of the lag by partition",
+            "s",
+            "{{group}}: {{topic}}-{{partition}}",
+            _top(
+                f"max by (group, topic, partition) (quorate_share_group_lag_age_seconds{{{_BOTH}}})"
+            ),
+        ),
         _of_groups(
             "Deliveries", "cps", _rate("quorate_share_group_deliveries_total", "group", _GROUP)
         ),

@@ -51,6 +51,8 @@ class HealthCause(Enum):
     TOO_FEW_VOTERS = "too_few_voters"
     COMPACTION_FAILS = "compaction_fails"
     RETENTION_HELD = "retention_held"
+    GROUP_ENDANGERED = "retention_nears_group"
+    GROUP_OVERTAKEN = "retention_overtook_group"
 
 
 OUTAGES = frozenset(

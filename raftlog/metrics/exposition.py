@@ -4,6 +4,7 @@ For our metrics the two formats differ only in the header of counters and in the
 """
 
 from collections.abc import Callable, Iterable, Iterator
+from functools import cache
 from typing import NamedTuple
 
 from raftlog.histogram import HistogramCounts
@@ -58,14 +59,19 @@ def pieces(
     wrong number of labels.
     """
     lines: list[str] = []
+    escaped = cache(_escaped)
     for rows in families:
         if rows is None:
             yield b""
             continue
         for metric in table.names[rows.name]:
             lines += _head(metric, openmetrics=openmetrics)
-            for row in rows.make():
-                lines += _lines(metric, row)
+            template = _template(metric)
+            for values, value in rows.make():
+                if type(value) is int and len(values) == len(metric.labels) and all(values):
+                    lines.append(template % (*map(escaped, values), value))
+                else:
+                    lines += _lines(metric, (values, value))
                 if len(lines) >= PIECE_LINES:
                     yield _joined(lines)
                     lines = []
@@ -93,6 +99,12 @@ def _head(metric: Metric, *, openmetrics: bool) -> list[str]:
         name = name.removesuffix("_total")
     meaning = metric.meaning.replace("\\", "\\\\").replace("\n", "\\n")
     return [f"# HELP {name} {meaning}", f"# TYPE {name} {metric.kind.value}"]
+
+
+def _template(metric: Metric) -> str:
+    """Return the format of the usual line, which has all labels and a whole number."""
+    pairs = [f'{label}="%s"' for label in metric.labels]
+    return f"{metric.name}{_braced(pairs)} %d"
 
 
 def _lines(metric: Metric, row: Row) -> list[str]:

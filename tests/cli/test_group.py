@@ -38,13 +38,15 @@ def broker(quorate: Runner, quiet: None, monkeypatch: pytest.MonkeyPatch) -> Bro
 def test_groups_are_listed_by_name_state_and_type(quorate: Runner, broker: Broker) -> None:
     broker.run(resets.set_offsets(broker.client, "jobs", GroupProtocol.SHARE, {T0: 10}))
     idle = described(quorate, "idle")["lag"]
-    assert json.loads(quorate("group", "list", "-o", "json").out) == [
+    rows = json.loads(quorate("group", "list", "-o", "json").out)
+    assert None not in [row.pop("age_s") for row in rows]
+    assert rows == [
         {"group": "busy", "state": "Stable", "type": "Classic", "simple": False, "lag": 60},
         {"group": "idle", "state": "Empty", "type": "Classic", "simple": True, "lag": idle},
         {"group": "jobs", "state": "Empty", "type": "Share", "simple": False, "lag": 90},
     ]
-    assert quorate("group", "list", "--state", "empty", "--type", "share").out.split() == [
-        "GROUP", "STATE", "TYPE", "LAG", "jobs", "Empty", "Share", "90",
+    assert quorate("group", "list", "--state", "empty", "--type", "share").out.split()[:-2] == [
+        "GROUP", "STATE", "TYPE", "LAG", "AGE", "jobs", "Empty", "Share", "90",
     ]  # fmt: skip
 
 

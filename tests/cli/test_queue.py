@@ -214,6 +214,7 @@ def test_a_queue_is_created_and_counted(
     none |= {"dead_letter_problem": None}
     rows = json.loads(quorate("queue", "list", "-o", "json").out)
     assert [(row.pop("topic"), row.pop("group")) for row in rows] == [("jobs", "jobs"), ("t", "t")]
+    assert None not in [row.pop("age_s") for row in rows]
     assert rows == [
         {"queue": "jobs", "open": 0, "locked": 0, "done": 0, "dead": 0, "workers": 0} | none,
         {"queue": "t", "open": 140, "locked": 0, "done": 0, "dead": 2, "workers": 0}

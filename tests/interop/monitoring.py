@@ -56,6 +56,7 @@ class Watched:
         rules = rule_file()
         for rule in (rule for group in rules["groups"] for rule in group["rules"]):
             rule["for"] = "3s"
+            rule["expr"] = rule["expr"].replace("stalled_seconds) > 600", "stalled_seconds) > 0")
         (directory / "rules.yaml").write_text(json.dumps(rules))
         brokers = [str(broker.admin) for broker in self.cluster.brokers.values()]
         settings = {
@@ -165,7 +166,8 @@ def _refused(watched: Watched) -> None:
 
 def _lagging(watched: Watched) -> None:
     watched.quorate("produce orders", b"an order\n" * 3000)
-    watched.expect("QuorateGroupLagging")
+    wait_for(lambda: watched.values("quorate_group_stalled_seconds"), 2 * PATIENCE_S, "a stall")
+    watched.expect("QuorateGroupStuck")
     watched.quorate("group reset-offsets billing --topic orders --to-latest --execute")
     watched.expect_none()
 

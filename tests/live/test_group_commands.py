@@ -123,7 +123,7 @@ def test_a_group_from_its_first_record_to_its_end(here: Here) -> None:
     assert here.group("billing")["lag"] == 0
     assert here.succeeds(*consume, "--until-end") == ""
     listed = here.succeeds("group", "list", "--state", "empty").splitlines()
-    assert any(line.split() == ["billing", "Empty", "Classic", "0"] for line in listed)
+    assert any(line.split() == ["billing", "Empty", "Classic", "0", "0", "s"] for line in listed)
 
     here.succeeds("group", "delete-offsets", "billing", "--topic", "group-orders:0")
     assert here.offsets("billing") == {1: EACH, 2: EACH}

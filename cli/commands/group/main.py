@@ -11,6 +11,7 @@ from cli.input.completion import complete_groups, complete_topics
 from cli.input.names import name_argument
 from cli.input.partitions import PartitionSelectionType
 from cli.shared_options import Target, dry_run_option, output_option, target_options
+from cli.terminal.ages import with_age
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 from metadata.input.partition_names import not_described
 from metadata.input.text import hint
@@ -59,6 +60,7 @@ _PROGRESS = {
     "end": "END",
     "lag": "LAG",
 }
+_AGE = {"age": "AGE"}
 _OWNERS = {"member": "MEMBER", "host": "HOST", "client_id": "CLIENT"}
 _LOCKS = {"locked": "LOCKED", "redelivered": "REDELIVERED"}
 _MEMBERS = {
@@ -135,11 +137,12 @@ def list_groups(
     output: str,
     target: Target,
 ) -> None:
-    """List the groups that you may describe, with their state, type and total lag.
+    """List the groups that you may describe, with their state, type, total lag and its age.
 
     TYPE is the protocol that the members use. LAG is `-` if the group has no committed offsets, or
-    if a partition's end offset is not available. Each broker lists the groups that it coordinates,
-    so the command exits with 1 if a broker did not respond.
+    if a partition's end offset is not available. AGE is how long the oldest record of the lag has
+    been waiting, or `-` if that is unknown. Each broker lists the groups that it coordinates, so
+    the command exits with 1 if a broker did not respond.
     """
     found, failures = run(target, groups.listing)
     shown = [
@@ -150,11 +153,12 @@ def list_groups(
     lags = run(target, groups.lags, shown) if shown else {}
     rows = []
     for each in shown:
-        row = each._asdict() | {"lag": lags[each.group]}
-        if isinstance(why := row["lag"], Failed):
-            row |= {"lag": None, "unknown": {"lag": why.kind}}
-        rows.append(row)
-    emit_rows(output, rows, {"group": "GROUP", "state": "STATE", "type": "TYPE", "lag": "LAG"})
+        if isinstance(own := lags[each.group], Failed):
+            rows.append(each._asdict() | {"lag": None, "age_s": None, "unknown": {"lag": own.kind}})
+        else:
+            rows.append(each._asdict() | {"lag": own.lag, "age_s": own.age_s})
+    columns = {"group": "GROUP", "state": "STATE", "type": "TYPE", "lag": "LAG", "age": "AGE"}
+    emit_rows(output, rows if output == "json" else [with_age(row) for row in rows], columns)
     if failures:
         raise Incomplete([retold(x, f"groups of a broker are missing: {x}") for x in failures])
 
@@ -184,6 +188,9 @@ def describe(
     In a partition where the group has no committed offset, all records count as lag, unless the
     group's consumers assign their partitions themselves. STARTS AT says whether the group gets all
     records there, or its consumers' auto.offset.reset decides.
+
+    AGE is how long ago the oldest record of the lag has arrived, or `-` if that is unknown. Markers
+    and aborted records have no age.
 
     If a group does not advance, see how often it has rebalanced and why, and the table of open
     transactions. One that holds `records` stops consumers with read_committed. One that holds a
@@ -230,11 +237,11 @@ def _emit(document: GroupDescription, members: bool) -> None:
     record = {key: value for key, value in document.items() if not isinstance(value, list)}
     del record["error_kind"], record["hidden_partitions"], record["rebalances"]
     record["members"] = len(document["members"])
-    emit_record("table", record | _rebalances(document["rebalances"]))
+    emit_record("table", with_age(record) | _rebalances(document["rebalances"]))
     echo()
     if not members:
         more = _LOCKS if document["type"] == GroupProtocol.SHARE else _OWNERS
-        emit_rows("table", document["offsets"], _PROGRESS | more)
+        emit_rows("table", [with_age(row) for row in document["offsets"]], _PROGRESS | more | _AGE)
     else:
         rows = [_assigned(row) for row in document["members"]]
         emit_rows(

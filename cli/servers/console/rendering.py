@@ -51,7 +51,7 @@ class Templates:
             lstrip_blocks=True,
             auto_reload=False,
         )
-        filters = (words.number, words.size, words.moment, words.duration, words.counted)
+        filters = (words.number, words.size, words.moment, words.duration, words.age, words.counted)
         environment.filters.update({each.__name__: each for each in filters})
         navigation = {
             section: {path: title for path, title in links.items() if path in paths}

@@ -54,12 +54,13 @@ from partitions.broker.assembly.store import BrokerStore
 from partitions.broker.assembly.watchdog import Watchdog
 from partitions.broker.delays.index import Indexes
 from partitions.broker.delays.replicas import DelayPartitions
-from partitions.broker.ops import outages
+from partitions.broker.ops import age_calls, outages
 from partitions.broker.ops.clocks import ClockWatch
 from partitions.broker.ops.compaction import of_compactions
 from partitions.broker.ops.group_sources import GroupSourceWatch
 from partitions.broker.ops.health import CertificateExpiry
 from partitions.broker.ops.high_watermarks import HighWatermarks
+from partitions.broker.ops.lag_watch import LagWatch
 from partitions.broker.ops.share_summaries import ShareSummaries
 from partitions.broker.ops.warnings import (
     of_addresses,
@@ -337,9 +338,7 @@ class Broker:
         self.high_watermarks = HighWatermarks(
             engine=engine, rpc=rpc, manager=manager, image=self._image, leader=notices.table.leader
         )
-        self.share_summaries = ShareSummaries(
-            rpc=rpc, groups=self.services.coordinators.groups, image=self._image
-        )
+        self._make_lag_watch()
         self.certificates: Callable[[], list[CertificateExpiry]] = list
         """The process that runs the broker sets this to a function that returns when the
         certificates of the broker's TLS ports expire."""
@@ -381,6 +380,26 @@ class Broker:
             brokers=lambda: self._image().brokers if self.control.is_controller() else (),
             on_cluster_time=self.manager.arrival_clock.tell,
         )
+
+    def _make_lag_watch(self) -> None:
+        coordinators, reachability = self.services.coordinators, self.engine.reachability
+        self.share_summaries = ShareSummaries(
+            rpc=self.rpc,
+            groups=coordinators.groups,
+            share_states=coordinators.share_states,
+            image=self._image,
+            peers=lambda: set(reachability.connected_nodes()) - {self.me.node},
+        )
+        self.lag_watch = LagWatch(
+            reactor=self.engine.reactor,
+            rpc=self.rpc,
+            image=self._image,
+            leader=self.leader_notices.table.leader,
+            groups=coordinators.groups,
+            share_states=coordinators.share_states,
+            summaries=self.share_summaries,
+        )
+        age_calls.serve(self.rpc, self.upkeep.waiting_records, self.upkeep.retention_sweep)
 
     def _set_hooks(self) -> None:
         """Connect each component to those that were built after it, before any Raft group runs.
@@ -435,6 +454,7 @@ class Broker:
                 self.objects,
                 self.upkeep.compactions,
                 retention=self.upkeep.retention_sweep,
+                waiting_records=self.upkeep.waiting_records,
                 warnings=self.warnings,
                 end_drain_wait=self._monitor.end_wait,
             ),
@@ -498,6 +518,7 @@ class Broker:
         self._links.start()
         self._clocks.start()
         self._group_sources.start()
+        self.lag_watch.start()
         self.watchdog.start()
         self._check_stranded_later()
 
@@ -602,6 +623,7 @@ class Broker:
                 self.services.dead_letters.stuck(), self.metadata.image, self.services.share_leader
             ),
             *of_retention(self.upkeep.retention_sweep.held()),
+            *self.lag_watch.risks.warnings(),
             *of_delay_topics(delays.problems),
             *of_delay_topic_contents(delays.keeping, delays.lacking_partitions),
         ]

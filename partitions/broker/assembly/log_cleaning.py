@@ -27,6 +27,7 @@ from partitions.broker.replicas.compaction import Compactions, Compactor
 from partitions.broker.replicas.manager import ReplicaManager
 from partitions.broker.replicas.retention import RetentionSweep
 from partitions.broker.replicas.times import TimeKeeper
+from partitions.broker.replicas.waiting_records import RecordAges
 from partitions.broker.tiering.job_context import JobContext
 from partitions.broker.tiering.owned_store import OwnedStore
 from partitions.broker.tiering.ownership import ClusterAccess, Ownership
@@ -136,6 +137,7 @@ class LogUpkeep:
             reactor=reactor, manager=manager, image=image, layers=live.layers
         )
         self._times = TimeKeeper(reactor, manager)
+        self.waiting_records = RecordAges(reactor, manager)
         self._retain = _AfterCatchUp(control.catch_up, self._enforce_retention)
         self._compact = _AfterCatchUp(control.catch_up, self._check_compactions)
         self._live, self._tiering_limits = live, _tiering_limits(live)
@@ -178,6 +180,7 @@ class LogUpkeep:
         repeat periodically."""
         for job in self._jobs:
             job.start()
+        self.waiting_records.start()
         self.tables.start()
         self.scrub.start()
 

@@ -41,6 +41,7 @@ def sources_of(
         throttles=lambda: broker.control.quotas.throttles(broker.engine.reactor.now_us()),
         high_watermarks=broker.high_watermarks,
         share_summaries=broker.share_summaries,
+        lag_watch=broker.lag_watch,
         failed_authentications=lambda: {
             name: failed[name] for name in broker.sessions.authentications.listeners
         },

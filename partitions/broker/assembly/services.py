@@ -91,6 +91,7 @@ from partitions.broker.replicas.partition_retention import HeldPartition, Limits
 from partitions.broker.replicas.redundancy import Redundancy
 from partitions.broker.replicas.retention import RetentionSweep
 from partitions.broker.replicas.tier_state import PartitionTiers, TakeOver
+from partitions.broker.replicas.waiting_records import NextRecord, RecordAges
 from partitions.broker.replicas.watchers import ReplicaWatchers
 from partitions.broker.security import AclAuthorizer, AllowAll, AuditLog, Authorizer
 from partitions.broker.security.quotas import ClientQuotas
@@ -202,6 +203,7 @@ class ConfigAccess:
         compactions: Compactions,
         *,
         retention: RetentionSweep,
+        waiting_records: RecordAges,
         warnings: Callable[[], list[HealthWarning]],
         end_drain_wait: Callable[[], None],
     ) -> None:
@@ -213,6 +215,7 @@ class ConfigAccess:
         self._objects = objects
         self._compactions = compactions
         self._retention = retention
+        self._waiting_records = waiting_records
 
     def of_topic(self, name: str) -> Mapping[str, ConfigEntry]:
         """Return every setting of a topic, with the source of its value."""
@@ -286,6 +289,9 @@ class ConfigAccess:
 
     def retention_limits(self, topic: str) -> Limits:
         return self._retention.limits(topic)
+
+    def waiting_record(self, group: int, offset: int) -> NextRecord | None:
+        return self._waiting_records.at(group, offset)
 
     def held_partitions(self) -> Iterable[HeldPartition]:
         return self._retention.held()

@@ -14,6 +14,8 @@ timeouts are in `partitions.broker.server.host.admin`; everything here is synchr
   figures of groups. `collector` reads all sections into *rows*, one for each combination of labels,
   and `raftlog.metrics` writes the rows as text.
 - `high_watermarks` fetches offsets from other brokers before a scrape, for the lag of groups.
+- `lag_watch` checks the age of each lag in the background, with `group_positions` and `age_calls`.
+  It finds the groups that stall, and their `retention_risks`.
 - `health` decides whether the broker is ready. `warnings` describes what is wrong although the
   broker works, and `outages` which requests it would reject now.
 - `clocks` compares the clocks of the brokers, and `group_sources` where they find users' groups.

@@ -48,7 +48,7 @@ def prepare(sources: Sources, on_done: Callable[[], None]) -> Iterator[None]:
         added = share_groups.added_partitions(sources)
         sources.high_watermarks.ask(read | added, on_done, uncommitted | added)
 
-    sources.share_summaries.ask(share_groups.brokers_to_ask(sources), ask_for_offsets)
+    sources.share_summaries.ask(ask_for_offsets)
 
 
 def scrape(
@@ -81,7 +81,8 @@ def collect(sources: Sources) -> Iterator[MetricRows | None]:
     yield from DISK_WRITES.read(sources.engine.write_back)
     yield from stored_data.rows(sources.scrub(), manager.files.tables)
     yield from tiering.rows(sources.tiering, manager.remote, sources.metadata.image.remote_topics)
-    yield from group_metrics.rows(consumers, shares, sources.share_groups.traffic)
+    now_us, stalls = sources.engine.reactor.now_us(), sources.lag_watch.stalls
+    yield from group_metrics.rows(consumers, shares, sources.share_groups.traffic, stalls, now_us)
     yield from raft_metrics.rows(sources.engine, sources.pauses(), sources.metadata.image.brokers)
     yield from cluster_metrics.rows(sources)
     if (member := sources.store()) is not None:

@@ -1,6 +1,6 @@
 """The metrics of consumer groups and share groups, from what `groups` and `share_groups` gather."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 
 from partitions.broker.coordinators.groups.share.share_partition import AcknowledgeType
@@ -10,6 +10,7 @@ from partitions.broker.coordinators.groups.share.traffic import (
     ShareTraffic,
 )
 from partitions.broker.ops.groups import GroupTotals, OffsetAndLag
+from partitions.broker.ops.lag_watch import GROUP_STALLS_MAX, RECENT_MS, STALLS_MAX, Stall
 from partitions.broker.ops.section import MetricSection, by_label
 from partitions.broker.ops.share_groups import ShareGroupTotals, Window
 from raftlog.metrics.exposition import MetricRows, Row
@@ -22,10 +23,18 @@ class _Seen(NamedTuple):
     groups: GroupTotals
     shares: ShareGroupTotals
     traffic: GroupTraffic
+    stalls: Sequence[Stall]
+    now_us: int
 
 
-def rows(groups: GroupTotals, shares: ShareGroupTotals, traffic: GroupTraffic) -> list[MetricRows]:
-    seen = _Seen(groups, shares, traffic)
+def rows(
+    groups: GroupTotals,
+    shares: ShareGroupTotals,
+    traffic: GroupTraffic,
+    stalls: Sequence[Stall],
+    now_us: int,
+) -> list[MetricRows]:
+    seen = _Seen(groups, shares, traffic, stalls, now_us)
     return [*GROUPS.read(seen), *SHARE_GROUPS.read(seen)]
 
 
@@ -46,6 +55,13 @@ def _by_position(value: Callable[[OffsetAndLag], int | None]) -> _ReadRows:
         ((each.group, each.topic, str(each.partition)), found)
         for each in seen.groups.positions
         if (found := value(each)) is not None
+    )
+
+
+def _stalls(seen: _Seen) -> Iterable[Row]:
+    return (
+        ((group, topic, str(partition)), (seen.now_us - since_us) // 1_000_000)
+        for group, topic, partition, since_us in seen.stalls
     )
 
 
@@ -125,7 +141,7 @@ GROUPS.gauges(
     "quorate_group_lag",
     _BY_PARTITION,
     "High watermark minus committed offset, as in Kafka: offsets without a record count, too. The "
-    "partition's leader is queried at each scrape; while no replica answers, the last answer is "
+    "partition's leader is queried at each scrape; while none answers, the last answer is "
     "used. If the group subscribes to a partition but has not committed there, all its records "
     "count. Offsets that have been idle for 7 days have no series.",
     _by_position(lambda position: position.lag),
@@ -134,14 +150,45 @@ GROUPS.gauges(
     "quorate_group_lag_records",
     ("group",),
     "The group's total lag, including partitions that have no series of their own. The series "
-    "without a label is the sum of the groups that have none.",
+    "without a label is the sum of the groups that have none. A sum is missing while a part of it "
+    "is unknown.",
     lambda seen: by_label(seen.groups.lags),
+)
+GROUPS.gauges(
+    "quorate_group_lag_age_seconds",
+    _BY_PARTITION,
+    "How long ago the oldest record of the lag has arrived, or 0 if there is none. Markers and "
+    "aborted records do not count. It may be off by a minute or a tenth, and is missing while it "
+    "is unknown.",
+    _by_position(lambda position: position.age_s),
+)
+GROUPS.gauges(
+    "quorate_group_lag_age_max_seconds",
+    ("group",),
+    "The highest age in the partitions of `quorate_group_lag_records`. It is missing while one of "
+    "them is unknown.",
+    lambda seen: by_label(seen.groups.ages_s),
+)
+GROUPS.gauges(
+    "quorate_group_stalled_seconds",
+    _BY_PARTITION,
+    "How long a consumer group or share group has stood still before a waiting record, from a "
+    f"minute on. The series ends {RECENT_MS // 60_000} minutes after the group last had a member "
+    "or committed. Records of open transactions do not count, nor do those from before the group "
+    f"began, where it has not committed. A broker has up to {GROUP_STALLS_MAX} series for a group, "
+    f"and {STALLS_MAX} in all.",
+    _stalls,
 )
 GROUPS.gauge(
     "quorate_group_lags_unknown",
-    "Partitions whose lag for a consumer group or share group is unknown, because none of their "
-    "replicas has answered yet.",
+    "Partitions whose lag for a consumer group or share group is unknown, because no leader has "
+    "answered yet.",
     lambda seen: seen.groups.unknown_lags + seen.shares.unknown_lags,
+)
+GROUPS.gauge(
+    "quorate_group_lag_ages_unknown",
+    "Partitions in which the age of a consumer group's or share group's lag is unknown.",
+    lambda seen: seen.groups.unknown_ages + seen.shares.unknown_ages,
 )
 GROUPS.counters(
     "quorate_group_rebalances_total",
@@ -174,6 +221,12 @@ SHARE_GROUPS.gauges(
     "broker that stores the group's state. In a partition that was added to the group's topic, "
     "all records count until the group reads them.",
     lambda seen: seen.shares.lags.items(),
+)
+SHARE_GROUPS.gauges(
+    "quorate_share_group_lag_age_seconds",
+    _BY_PARTITION,
+    "How long ago the oldest unfinished record has arrived, as `quorate_group_lag_age_seconds`.",
+    lambda seen: seen.shares.ages_s.items(),
 )
 SHARE_GROUPS.gauges(
     "quorate_share_group_locked_records",

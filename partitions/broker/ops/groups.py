@@ -4,16 +4,17 @@ from bisect import insort
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from functools import cache
 from itertools import chain
 from operator import attrgetter, itemgetter
 from typing import NamedTuple
 
-from metadata.cluster.image import MetadataImage, Topic
 from partitions.broker.coordinators.groups.coordinator import GroupCoordinator
 from partitions.broker.coordinators.groups.kinds import ASSIGNED_KINDS
 from partitions.broker.coordinators.runtime.coordinator import CoordinatorState
+from partitions.broker.ops.group_positions import offsets_of, raft_group
 from partitions.broker.ops.sources import Sources
-from partitions.protocol.lag import lag, uncommitted
+from partitions.protocol.lag import lag
 from raftlog.time_slices import slices
 
 GROUPS_MAX = 1000
@@ -22,7 +23,7 @@ GROUP_ID_MAX = 255
 """A consumer, share or streams group whose id has more characters than this gets no per-group
 metrics."""
 OFFSETS_MAX = 5000
-"""A scrape lists at most this many committed offsets of consumer groups. Each takes four samples,
+"""A scrape lists at most this many committed offsets of consumer groups. Each takes five samples,
 counting those exported under the names that other Kafka exporters use."""
 PAUSE_EVERY = 100
 """A scrape lets other tasks run each time it has read this many groups."""
@@ -41,7 +42,8 @@ class OffsetAndLag(NamedTuple):
     offset: int | None
     """The committed offset is None if the group has not committed in this partition."""
     lag: int | None
-    """The lag is None if no replica of the partition has reported its offsets yet."""
+    """The lag is None if no leader of the partition has reported its offsets yet."""
+    age_s: int | None
 
 
 class _Rank(NamedTuple):
@@ -69,8 +71,12 @@ class GroupTotals:
     """By group id, for at most GROUPS_MAX groups."""
     rebalances: dict[str, int] = field(default_factory=dict)
     lags: dict[str, int] = field(default_factory=dict)
-    """Each group's total lag, including the partitions omitted from `positions`."""
+    """Each group's total lag, including the partitions omitted from `positions`. A group is
+    missing if a part of it is unknown."""
+    ages_s: dict[str, int] = field(default_factory=dict)
+    """Likewise, the age of each group's oldest waiting record."""
     unknown_lags: int = 0
+    unknown_ages: int = 0
     positions: list[OffsetAndLag] = field(default_factory=list)
     """At most `OFFSETS_MAX`. The group that reaches the limit keeps the partitions in which it
     committed first."""
@@ -91,7 +97,7 @@ def find_partitions(
     image, work = sources.metadata.image, 0
     for coordinator in sources.groups.by_state()[CoordinatorState.ACTIVE]:
         for group_id in list(coordinator.ids()):
-            own = _offsets_of(image, coordinator, group_id)
+            own = offsets_of(image, coordinator, group_id)
             for topic_partition, offset in own.items():
                 partitions[topic_partition] = offset is None or partitions.get(
                     topic_partition, False
@@ -107,38 +113,6 @@ def find_partitions(
                 if lacks_commit and without_commit is not None:
                     without_commit.add(group)
         yield
-
-
-def _offsets_of(
-    image: MetadataImage, coordinator: GroupCoordinator, group_id: str
-) -> dict[tuple[str, int], int | None]:
-    """Map each partition that counts for a group's lag to its committed offset, or to None.
-
-    Idle offsets do not count, so that alerts fall silent for a group or a topic that was abandoned.
-    """
-    group, idle = coordinator.groups.get(group_id), coordinator.idle_offsets(group_id)
-    read = (group.machine.topics or ()) if group is not None and group.has_offsets else ()
-    found: dict[tuple[str, int], int | None] = {
-        partition: each.offset
-        for partition, each in coordinator.offsets(group_id).items()
-        if each.offset >= 0 and not coordinator.is_of_deleted_topic(partition[0], each)
-        if idle.get(partition) is not each or partition[0] in read
-    }
-
-    def partition_count(name: str) -> int:
-        topic = image.topic(name)
-        return 0 if topic is None else len(topic.partitions)
-
-    if group is None or not group.has_offsets:
-        return found
-    is_simple = not group.protocol_type
-    return found | dict.fromkeys(uncommitted(found, read, partition_count, is_simple=is_simple))
-
-
-def raft_group(topic: Topic | None, partition: int) -> int | None:
-    """Return the Raft group id of a partition, or None if the topic or partition does not exist."""
-    exists = topic is not None and 0 <= partition < len(topic.partitions)
-    return topic.partitions[partition].group if topic is not None and exists else None
 
 
 def scan_groups(sources: Sources, into: GroupTotals) -> Iterator[None]:
@@ -202,16 +176,21 @@ def _read_offsets(
     lag of all other groups is summed.
     """
     others = ((g, each) for each in coordinators for g in each.ids() if g not in into.members)
+    end_of = cache(sources.high_watermarks.of)
+    without_lag, without_age = set[str](), set[str]()
+    now_us, age_of = sources.engine.reactor.now_us(), sources.lag_watch.age_s
     for group_id, coordinator in chain(first, others):
         has_rows = group_id in into.members
+        name = group_id if has_rows else OTHERS
         is_live = _has_members(coordinator, group_id)
         if is_live and not has_rows:
             into.live_left_out.add(group_id)
-        offsets = _offsets_of(sources.metadata.image, coordinator, group_id)
+        image = sources.metadata.image
+        offsets = offsets_of(image, coordinator, group_id)
         committed, rewinds = dict(coordinator.offsets(group_id)), sources.groups.rewinds
         for (topic, partition), stored in offsets.items():
             yield
-            group = raft_group(sources.metadata.image.topic(topic), partition)
+            group = raft_group(image.topic(topic), partition)
             if group is None:
                 continue  # The topic was deleted, and its offsets are about to be.
             # A forced recovery or a restore may have rewound the log since the commit. The lag is
@@ -221,18 +200,30 @@ def _read_offsets(
                 epoch = rewinds.epoch_of(committed[topic, partition])
                 offset = rewinds.corrected(group, epoch, stored)
             start = sources.high_watermarks.start_of(group) if offset is None else None
-            behind = lag(offset, start, sources.high_watermarks.of(group))
-            into.unknown_lags += behind is None
-            if behind is not None:
-                name = group_id if has_rows else OTHERS
+            behind = lag(offset, start, end_of(group))
+            if behind is None:
+                into.unknown_lags += 1
+                without_lag.add(name)
+            else:
                 into.lags[name] = into.lags.get(name, 0) + behind
+            age_s = 0 if behind == 0 else age_of(group_id, group, offset or 0, now_us)
+            if age_s is None:
+                into.unknown_ages += 1
+                without_age.add(name)
+            elif age_s > into.ages_s.get(name, -1):
+                into.ages_s[name] = age_s
             if has_rows and len(into.positions) < OFFSETS_MAX:
-                into.positions.append(OffsetAndLag(group_id, topic, partition, offset, behind))
+                position = OffsetAndLag(group_id, topic, partition, offset, behind, age_s)
+                into.positions.append(position)
             else:
                 into.left_out["group_offsets"] += has_rows
                 if is_live:
                     into.live_left_out.add(group_id)
         yield
+    for name in without_lag:
+        into.lags.pop(name, None)
+    for name in without_age:
+        into.ages_s.pop(name, None)
 
 
 def _count_states(coordinator: GroupCoordinator, into: GroupTotals) -> Iterator[None]:

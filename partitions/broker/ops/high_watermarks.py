@@ -1,9 +1,9 @@
 """Fetches the high watermarks of partitions from other brokers, to compute consumer lag.
 
 Before a scrape, a broker that coordinates consumer groups queries the leaders of the partitions
-that these groups read: each partition once, however many groups read it. A broker of an earlier
-release answers with an error, and then only a local replica can supply the offset. Where a group
-has not committed, the log start offset is needed too.
+that these groups read: each partition once, however many groups read it. Only a leader's high
+watermark counts, because a follower may have any part of the log. Where a group has not committed,
+the log start offset is needed too.
 """
 
 from collections.abc import Callable, Set
@@ -23,6 +23,9 @@ from partitions.broker.replicas.watermark_calls import (
 from raftlog.engine import Engine
 from raftlog.types import ReplicaId
 
+KEPT_US = 300_000_000
+"""After this long without a scrape, the last answers are too old to stand in for new ones."""
+
 
 class HighWatermarks:
     """A broker's cache of the high watermarks and log start offsets that its lag metrics need.
@@ -40,15 +43,17 @@ class HighWatermarks:
         image: Callable[[], MetadataImage],
         leader: Callable[[int], Leader | None],
     ) -> None:
+        self._reactor = engine.reactor
         self._reachability = engine.reachability
         self._rpc = rpc
         self._manager = manager
         self._image = image
         self._leader = leader
         self._told: dict[int, int] = {}
-        """The last high watermark that another broker reported, by Raft group. A value stays while
-        no replica answers, so that an outage does not clear an alert on consumer lag."""
+        """The last high watermark that a leader reported, by Raft group. A value stays while
+        no leader answers, so that an outage does not clear an alert on consumer lag."""
         self._told_starts: dict[int, int] = {}
+        self._asked_us = 0
         self._unanswered = 0
         self._waiting: list[Callable[[], None]] = []
         rpc.serve(OPERATION, GROUPS, partial(self._serve, self._here))
@@ -57,10 +62,12 @@ class HighWatermarks:
     def of(self, group: int) -> int | None:
         """Return the high watermark of the partition with this Raft group id, or None if unknown.
 
-        It is the higher of the local replica's value and the last one that another broker reported.
+        It is the last one that a leader has reported, unless the local replica is further.
         """
-        found = max(self._here(group), self._told.get(group, UNKNOWN))
-        return None if found == UNKNOWN else found
+        replica, told = self._manager.replicas.get(group), self._told.get(group)
+        if replica is None or (told is None and not replica.is_leader):
+            return told
+        return max(replica.high_watermark, told or 0)
 
     def start_of(self, group: int) -> int | None:
         """Return the log start offset of the partition with this Raft group id, or None if unknown.
@@ -83,6 +90,9 @@ class HighWatermarks:
         self._waiting.append(on_done)
         if self._unanswered:
             return
+        if self._reactor.now_us() > self._asked_us + KEPT_US:
+            self._told = {}
+        self._asked_us = self._reactor.now_us()
         self._told = {group: end for group, end in self._told.items() if group in groups}
         self._told_starts = {g: at for g, at in self._told_starts.items() if g in with_start}
         by_node: dict[int, list[int]] = {}
@@ -98,21 +108,18 @@ class HighWatermarks:
         ask_watermarks(self._rpc, starts, partial(self._answered, self._told_starts), LOG_STARTS)
 
     def _whom_to_ask(self, group: int, connected: Set[int]) -> int | None:
-        """Return the broker to query: the partition's leader, or else any connected replica.
+        """Return the broker to query: the partition's leader.
 
-        Return None if there is no such broker, if the partition is deleted, or if this broker leads
+        Return None if that is not connected, if the partition is deleted, or if this broker leads
         it. In the last two cases, the cached offsets are dropped.
         """
         replica = self._manager.replicas.get(group)
-        assigned = self._image().group(group)
-        if assigned is None or (replica is not None and replica.is_leader):
+        if self._image().group(group) is None or (replica is not None and replica.is_leader):
             self._told.pop(group, None)
             self._told_starts.pop(group, None)
             return None
         leader = self._leader(group)
-        if leader is not None and leader.node in connected:
-            return leader.node
-        return next((each.node for each in assigned[2].replicas if each.node in connected), None)
+        return leader.node if leader is not None and leader.node in connected else None
 
     def _answered(self, known: dict[int, int], told: dict[int, int]) -> None:
         known.update(told)
@@ -138,4 +145,4 @@ class HighWatermarks:
 
     def _here(self, group: int) -> int:
         replica = self._manager.replicas.get(group)
-        return UNKNOWN if replica is None else replica.high_watermark
+        return replica.high_watermark if replica is not None and replica.is_leader else UNKNOWN

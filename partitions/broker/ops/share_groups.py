@@ -9,21 +9,18 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from heapq import nsmallest
 from itertools import islice
-from math import inf
 from typing import NamedTuple
 
-from partitions.broker.coordinators.groups.share.state_coordinators import name_of
-from partitions.broker.coordinators.groups.share.state_records import NO_OFFSET, ShareKey
+from partitions.broker.coordinators.groups.share.state_records import NO_OFFSET
 from partitions.broker.coordinators.runtime.coordinator import CoordinatorState
-from partitions.broker.ops.groups import raft_group
-from partitions.broker.ops.share_summaries import ShareSummary, summarize
+from partitions.broker.ops.group_positions import SharePosition, raft_group, share_positions
 from partitions.broker.ops.sources import Sources
 from partitions.protocol.lag import lag
 from raftlog.time_slices import slices
 
 PARTITIONS_MAX = 2000
 """A scrape reports per-partition metrics for at most this many pairs of share group and partition:
-the first in the order of `_Position`. Each pair adds five Prometheus time series."""
+the first in the order of `SharePosition`. Each pair adds six Prometheus time series."""
 PAUSE_EVERY = 200
 
 
@@ -39,18 +36,6 @@ Windows = dict[tuple[str, str, str], Window]
 """By share group, topic and partition."""
 
 
-class _Position(NamedTuple):
-    """How far a share group is in one partition. These sort in the order in which they get rows."""
-
-    is_empty: bool
-    staleness: float
-    """The negated time of the last write; 0 if the group has members."""
-    key: ShareKey
-    offset: int
-    """NO_OFFSET in an added partition that the group has not read yet."""
-    leader_epoch: int
-
-
 @dataclass
 class ShareGroupTotals:
     """The figures that one scrape gathers about share groups.
@@ -59,12 +44,14 @@ class ShareGroupTotals:
     """
 
     lags: dict[tuple[str, str, str], int] = field(default_factory=dict)
+    ages_s: dict[tuple[str, str, str], int] = field(default_factory=dict)
     windows: Windows = field(default_factory=dict)
     backoffs: dict[tuple[str, str, str], int] = field(default_factory=dict)
     left_out: int = 0
     live_left_out: set[str] = field(default_factory=set)
     """The groups with members whose lag is left out in some partition."""
     unknown_lags: int = 0
+    unknown_ages: int = 0
 
 
 def find_partitions(sources: Sources, into: set[int]) -> Iterator[None]:
@@ -81,24 +68,11 @@ def find_partitions(sources: Sources, into: set[int]) -> Iterator[None]:
         yield
 
 
-def brokers_to_ask(sources: Sources) -> set[int]:
-    """Return the brokers whose summaries a scrape needs: none, unless it stores share state."""
-    if not sources.share_states.by_state()[CoordinatorState.ACTIVE]:
-        return set()
-    return set(sources.engine.reachability.connected_nodes()) - {sources.node}
-
-
-def _summaries(sources: Sources) -> list[ShareSummary]:
-    if not sources.share_states.by_state()[CoordinatorState.ACTIVE]:
-        return []
-    own = summarize(sources.groups, sources.metadata.image)
-    return [own, *sources.share_summaries.told.values()]
-
-
 def added_partitions(sources: Sources) -> set[int]:
     """Return the Raft group ids of the partitions that were added to share groups' topics."""
     topics = sources.metadata.image.topics
-    grown = {(topic_id, size) for each in _summaries(sources) for _, topic_id, size in each.grown}
+    summaries = sources.share_summaries.all()
+    grown = {(topic_id, size) for each in summaries for _, topic_id, size in each.grown}
     return {
         partition.group
         for topic_id, size in grown
@@ -107,41 +81,7 @@ def added_partitions(sources: Sources) -> set[int]:
     }
 
 
-def _positions(sources: Sources) -> Iterator[_Position | None]:
-    """Yield the positions whose lag this broker exports, and None for each other one it examines.
-
-    An added partition is exported by the broker that will store its state, so that its series
-    neither moves nor exists twice when a member first reads it.
-    """
-    summaries = _summaries(sources)
-    live = set[str]().union(*[each.live for each in summaries])
-    active = sources.share_states.by_state()[CoordinatorState.ACTIVE]
-    stored = {each.partition: dict(each.committed) for each in active}
-
-    def position(key: ShareKey, written_ms: float, offset: int, epoch: int) -> _Position:
-        is_empty = key.group_id not in live
-        return _Position(is_empty, -written_ms if is_empty else 0, key, offset, max(epoch, 0))
-
-    for states in stored.values():
-        for key, value in states.items():
-            if value.state.start != NO_OFFSET:
-                yield position(
-                    key, value.written_ms, value.state.start + value.done, value.leader_epoch
-                )
-    for group_id, topic_id, first_size in {one for each in summaries for one in each.grown}:
-        topic = sources.metadata.image.topics.get(topic_id)
-        for number in range(first_size, len(topic.partitions) if topic else 0):
-            key = ShareKey(group_id, topic_id, number)
-            home = sources.share_states.partition_of(name_of(key))
-            if home is None or home not in stored:
-                yield None
-                continue
-            known = stored[home].get(key)
-            is_unread = known is None or known.state.start == NO_OFFSET
-            yield position(key, inf, NO_OFFSET, 0) if is_unread else None
-
-
-def _add_lag(sources: Sources, position: _Position, into: ShareGroupTotals) -> None:
+def _add_lag(sources: Sources, position: SharePosition, into: ShareGroupTotals) -> None:
     key = position.key
     topic = sources.metadata.image.topics.get(key.topic_id)
     if topic is None or (group := raft_group(topic, key.partition)) is None:
@@ -151,17 +91,26 @@ def _add_lag(sources: Sources, position: _Position, into: ShareGroupTotals) -> N
     else:
         offset = sources.groups.rewinds.corrected(group, position.leader_epoch, position.offset)
     behind = lag(offset, None, sources.high_watermarks.of(group))
+    labels = key.group_id, topic.name, str(key.partition)
     if behind is None:
         into.unknown_lags += 1
     else:
-        into.lags[key.group_id, topic.name, str(key.partition)] = behind
+        into.lags[labels] = behind
+    start, now_us = max(0, position.start), sources.engine.reactor.now_us()
+    age_s = 0 if behind == 0 else sources.lag_watch.age_s(key.group_id, group, start, now_us)
+    if age_s is None:
+        into.unknown_ages += 1
+    else:
+        into.ages_s[labels] = age_s
 
 
 def scan_share_groups(sources: Sources, into: ShareGroupTotals) -> Iterator[None]:
     """Fill `into` with the share groups' lag and records in flight, yielding to other tasks."""
-    first: list[_Position] = []
+    first: list[SharePosition] = []
     total = 0
-    for examined in slices(_positions(sources), PAUSE_EVERY):
+    summaries = sources.share_summaries.all()
+    positions = share_positions(sources.metadata.image, sources.share_states, summaries)
+    for examined in slices(positions, PAUSE_EVERY):
         for position in filter(None, examined):
             total += 1
             insort(first, position)

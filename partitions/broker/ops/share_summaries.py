@@ -3,7 +3,7 @@
 summarize_share_groups  []  ->  [[live group, ...], [[group, topic id, first size], ...]]
 """
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple
 
@@ -11,6 +11,7 @@ from metadata.cluster.image import MetadataImage
 from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from partitions.broker.coordinators.groups.coordinators import GroupCoordinators
 from partitions.broker.coordinators.groups.kinds import ShareGroupKind
+from partitions.broker.coordinators.groups.share.state_coordinators import ShareStateCoordinators
 from partitions.broker.coordinators.runtime.coordinator import CoordinatorState
 from partitions.broker.replicas.watermark_calls import ASK_US
 from raftlog.cbor_schema import Id, Int, Items, Text, tuple_of
@@ -56,17 +57,36 @@ class ShareSummaries:
     """A broker's cache of the other brokers' summaries. It also answers their queries."""
 
     def __init__(
-        self, *, rpc: Rpc, groups: GroupCoordinators, image: Callable[[], MetadataImage]
+        self,
+        *,
+        rpc: Rpc,
+        groups: GroupCoordinators,
+        share_states: ShareStateCoordinators,
+        image: Callable[[], MetadataImage],
+        peers: Callable[[], set[int]],
     ) -> None:
         self._rpc = rpc
         self._groups = groups
+        self._share_states = share_states
         self._image = image
+        self._peers = peers
         self.told: dict[int, ShareSummary] = {}
         """The last answer of each broker that was asked last time."""
         rpc.serve(OPERATION, tuple_of(), self._serve)
 
-    def ask(self, nodes: Collection[int], on_done: Callable[[], None]) -> None:
-        """Refresh the cache from these brokers, and call `on_done` at once or within ASK_US."""
+    def _are_needed(self) -> bool:
+        return bool(self._share_states.by_state()[CoordinatorState.ACTIVE])
+
+    def all(self) -> list[ShareSummary]:
+        """Return this broker's summary and the cached ones; none unless it stores share state."""
+        if not self._are_needed():
+            return []
+        return [summarize(self._groups, self._image()), *self.told.values()]
+
+    def ask(self, on_done: Callable[[], None]) -> None:
+        """Refresh the cache from the connected brokers, and call `on_done` at once or within
+        ASK_US."""
+        nodes = self._peers() if self._are_needed() else set()
         self.told = {node: each for node, each in self.told.items() if node in nodes}
         unanswered = set(nodes)
 

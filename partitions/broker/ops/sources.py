@@ -14,6 +14,7 @@ from partitions.broker.coordinators.transactions.coordinators import Transaction
 from partitions.broker.delays.replicas import DelayPartitions
 from partitions.broker.ops.health import CertificateExpiry, ReadinessFacts
 from partitions.broker.ops.high_watermarks import HighWatermarks
+from partitions.broker.ops.lag_watch import LagWatch
 from partitions.broker.ops.requests import RequestCounters
 from partitions.broker.ops.share_summaries import ShareSummaries
 from partitions.broker.ops.stored_data import ScrubStatistics
@@ -77,6 +78,7 @@ class Sources:
     """The clients that are currently over their quotas."""
     high_watermarks: HighWatermarks
     share_summaries: ShareSummaries
+    lag_watch: LagWatch
     failed_authentications: Callable[[], Mapping[str, int]]
     """The count for each listener that requires authentication."""
     certificates: Callable[[], Iterable[CertificateExpiry]]

@@ -39,7 +39,8 @@ Disk space and periodic work:
   report the usage to clients and to the controller.
 - `retention` trims logs, and `partition_retention` describes its limits and holds.
 - `compaction` schedules compactions, and `times` looks after timestamps. `arrival_clock` tells when
-  records arrive. `sweep` visits all replicas without blocking the event loop.
+  records arrive, and `waiting_records` how long they have waited. `sweep` visits all replicas
+  without blocking the event loop.
 
 Three rules hold throughout. The Raft group alone decides what is committed, not a list of in-sync
 replicas. A leader serves nothing before its no-op entry is committed. A peer's message never

@@ -278,7 +278,12 @@ class PartitionReplica:
     def note_ages(self) -> None:
         """Note which records this replica has by now, for `aged_end`. Call this periodically."""
         if not self.log.is_restoring:
-            self._ages.note(self.high_watermark, self._reactor.now_us() // 1000)
+            now_ms = self._reactor.now_us() // 1000
+            self._ages.note(self.high_watermark, now_ms, leads=self.is_leader)
+
+    def seen_age(self, offset: int) -> tuple[int | None, int]:
+        """Return the most and the least age of a committed record, as this process has seen it."""
+        return self._ages.age_of(offset, self._reactor.now_us() // 1000)
 
     def aged_end(self, age_ms: int) -> int:
         """Return an offset below which this process has had all records for more than `age_ms`."""
@@ -937,6 +942,8 @@ class PartitionReplica:
             self.is_leader, self.leader_epoch = True, state.term
             self._arrival_ms = self.log.segments[-1].arrival_before(self.log.end + 1)
             self.connections = ProducerConnections(self._reactor.now_us())
+            if self.high_watermark == self.log.end:
+                self.note_ages()
             self._abort_rewound_transactions()
             self._led(self)
         elif not leads:

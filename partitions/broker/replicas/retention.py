@@ -10,7 +10,8 @@ the limits, and this module those of the holds:
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from functools import partial
+from functools import lru_cache, partial
+from math import floor
 from typing import Final, Protocol
 
 from metadata.cluster.image import MetadataImage
@@ -28,12 +29,15 @@ from partitions.broker.replicas.partition_retention import (
 )
 from partitions.broker.replicas.replica import PartitionReplica
 from partitions.broker.replicas.sweep import Sweep
+from partitions.broker.replicas.waiting_records import NextRecord
 from partitions.protocol.log_config import LogConfig
 from raftlog.seams import Reactor
 
 OVERDUE_MS_MIN: Final = 3_600_000
 """Health names a hold on records that are twice as old as `retention.ms`, and at least this much
 older."""
+NEAR_SHARE: Final = 0.75
+"""Retention is near a record that would be deleted with this share of the limits."""
 
 
 class UnfinishedWork(Protocol):
@@ -44,6 +48,15 @@ class UnfinishedWork(Protocol):
 
     def ask(self, replica: Replica, done: Callable[[Hold | None], None]) -> None:
         """Call `done` later with the hold of the queue that is furthest behind, if there is any."""
+
+
+@lru_cache(maxsize=256)
+def _near(config: LogConfig) -> LogConfig:
+    return replace(
+        config,
+        retention_ms=floor(config.retention_ms * NEAR_SHARE),
+        retention_bytes=floor(config.retention_bytes * NEAR_SHARE),
+    )
 
 
 class RetentionSweep:
@@ -94,6 +107,19 @@ class RetentionSweep:
         for replica, found in self._held.items():
             if replica.topic_id in self._image().topics and replica.log_start_offset < found.wanted:
                 yield HeldPartition(replica.topic, replica.partition, found)
+
+    def endangers(
+        self, replica: PartitionReplica, record: NextRecord, *, of_share_group: bool
+    ) -> bool:
+        """Return whether retention is near a record that waits for a group."""
+        if record.offset >= min(replica.high_watermark, replica.kept_from()):
+            return False
+        near, queues = _near(replica.log.config), self.queues
+        if of_share_group and queues and queues.may_keep(replica) and self._asks_queues(replica):
+            near = replace(near, retention_ms=-1)
+        # A record's segment may expire much later than the record, or only with the next one.
+        is_old = record.age_ms is not None and 0 <= near.retention_ms < record.age_ms
+        return is_old or self._wanted(replica, near) > record.offset
 
     def _retain(self, replica: PartitionReplica) -> None:
         if not self._manager.is_running(replica):

@@ -38,7 +38,7 @@ The modules:
     writing     syncing, write_queue, early_writes, closed_writes, snapshot_install
     reading     reading, scrub, time_check
     opening     recovery, extent
-    times       file_times, arrivals, offset_ages
+    times       file_times, arrivals, offset_ages, record_times
     deleting    retention, removal
     shared      files, file_system, errors
 """

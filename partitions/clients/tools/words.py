@@ -31,6 +31,11 @@ def duration(ms: float | None) -> str:
     return f"{_short(ms / length)} {unit}"
 
 
+def age(seconds: int | None) -> str:
+    """Format the age of a lag, and None as a dash."""
+    return "0 s" if seconds == 0 else duration(None if seconds is None else seconds * 1000)
+
+
 def moment(ms: int | None) -> str:
     """Format a Unix time in milliseconds as UTC, and None or a negative time as a dash. Producers
     choose their records' timestamps, so one that is out of range is shown as a number."""

@@ -276,6 +276,9 @@ def test_a_group_falls_behind():
     assert site.metric("quorate_group_committed_offset", group="g") == 1
     assert site.metric("quorate_group_members", group="g") == 1
     assert site.metric("quorate_group_rebalances_total", group="g") == 1
+    site.wait(120)
+    assert 120 <= site.metric("quorate_group_lag_age_seconds", group="g") <= 122
+    assert 120 <= site.metric("quorate_group_stalled_seconds", group="g") <= 122
 
 
 def test_a_share_group_lags_and_lacks_its_topic_for_dead_letters():
@@ -298,10 +301,13 @@ def test_a_share_group_lags_and_lacks_its_topic_for_dead_letters():
     site.run(receive())
     assert site.metric("quorate_share_group_lag") == 5
     assert site.metric("quorate_share_group_deliveries_total") == 5
+    assert site.metric("quorate_share_group_locked_records") == 5
+    assert site.metric("quorate_share_group_backoff_records") == 0
     assert site.metric("quorate_dead_letters_stuck_seconds") == 0
     site.run(insist("acknowledge", {"key": 0, "done": [[0, REJECT]]}))
     site.wait(330)
     assert 300 < site.metric("quorate_dead_letters_stuck_seconds") <= 331
+    assert 330 <= site.metric("quorate_share_group_lag_age_seconds") <= 335
 
 
 def test_a_transaction_stays_open():

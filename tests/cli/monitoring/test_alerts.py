@@ -45,12 +45,14 @@ HEALTHY = {
     "quorate_truststore_expiry_timestamp_seconds": "1",
     "quorate_logins_failed_total": "0+1",
     "quorate_connections_refused_total": "0+1",
-    'quorate_group_lag_records{group="g"}': "50000",
-    f"quorate_group_lag{{{PLACE}}}": "50000",
+    f"quorate_group_lag_age_seconds{{{PLACE}}}": "86400-600",
+    f"quorate_group_stalled_seconds{{{PLACE}}}": "_x37 60+60x8 stale _",
     f"quorate_group_committed_offset{{{PLACE}}}": "0+600000",
-    'quorate_group_members{group="g"}': "1",
     'quorate_group_rebalances_total{group="g"}': "0x40 20",
     f"quorate_share_group_lag{{{PLACE}}}": "50000",
+    f"quorate_share_group_lag_age_seconds{{{PLACE}}}": "0+60",
+    f"quorate_share_group_locked_records{{{PLACE}}}": "0",
+    f"quorate_share_group_backoff_records{{{PLACE}}}": "0",
     'quorate_share_group_deliveries_total{group="g"}': "0+600000",
     "quorate_partition_last_stable_offset_lag": "10",
     "quorate_partition_last_stable_offset": "0+10",
@@ -106,12 +108,13 @@ FAULTS = {
     "TrustedCertificateExpiring": {"quorate_truststore_expiry_timestamp_seconds": f"{DAY}"},
     "LoginsFailing": {"quorate_logins_failed_total": "0+60"},
     "ConnectionsRefused": {"quorate_connections_refused_total": "0+60"},
-    "GroupLagging": {f"quorate_group_committed_offset{{{PLACE}}}": "0+100"},
+    "GroupLagging": {f"quorate_group_lag_age_seconds{{{PLACE}}}": "3600 3630 " * 25 + "3600"},
     "GroupStuck": {
-        'quorate_group_lag{group="g",topic="t",partition="1"}': "500",
-        'quorate_group_committed_offset{group="g",topic="t",partition="1"}': "7",
+        f"quorate_group_stalled_seconds{{{PLACE}}}": "_x30 60+60",
+        f"quorate_group_lag_age_seconds{{{PLACE}}}": "0x30 0+60",
+        f"quorate_group_committed_offset{{{PLACE}}}": "0+1x30 30",
     },
-    "ShareGroupLagging": {'quorate_share_group_deliveries_total{group="g"}': "5"},
+    "ShareGroupLagging": {'quorate_share_group_deliveries_total{group="g"}': "0+5"},
     "GroupRebalancing": {'quorate_group_rebalances_total{group="g"}': "0+1"},
     "TransactionStuck": {"quorate_partition_last_stable_offset": "7"},
     "StoreNoLeader": {"etcd_server_has_leader": "0"},
@@ -162,14 +165,28 @@ def test_each_fault_fires_its_alert_and_no_other_in_its_own_job(tmp_path: Path) 
     evaluate(tmp_path, [*series, *OTHERS], [firing])
 
 
-def test_a_group_is_stuck_where_it_has_never_committed(tmp_path: Path) -> None:
-    series = cluster("a", {'quorate_group_lag{group="g",topic="t",partition="1"}': "500"})
-    firing = {
-        "expr": 'group by (alertname, partition) (ALERTS{alertstate="firing"})',
-        "eval_time": f"{MINUTES}m",
-        "exp_samples": [{"labels": '{alertname="QuorateGroupStuck",partition="1"}', "value": 1}],
+def test_groups_that_wait_on_purpose_raise_no_alert(tmp_path: Path) -> None:
+    one_old_record = {
+        f"quorate_group_stalled_seconds{{{PLACE}}}": "0+60",
+        f"quorate_share_group_lag{{{PLACE}}}": "1",
+        'quorate_share_group_deliveries_total{group="g"}': "0x30 1",
     }
-    evaluate(tmp_path, series, [firing])
+    stories = {
+        "long job": one_old_record | {f"quorate_share_group_locked_records{{{PLACE}}}": "1"},
+        "retry": one_old_record | {f"quorate_share_group_backoff_records{{{PLACE}}}": "1"},
+        "between two nights": {
+            f"quorate_group_lag_age_seconds{{{PLACE}}}": "7200+60",
+            f"quorate_group_committed_offset{{{PLACE}}}": "7",
+            'quorate_share_group_deliveries_total{group="g"}': "7",
+        },
+        "the next night": {
+            f"quorate_group_lag_age_seconds{{{PLACE}}}": "80000+60x20 81200-600",
+            f"quorate_group_committed_offset{{{PLACE}}}": "7x20 7+100",
+        },
+    }
+    series = [each for job, changes in stories.items() for each in cluster(job, changes)]
+    ever = 'count_over_time(ALERTS{alertstate="firing",alertname=~".*Group.*"}[1h])'
+    evaluate(tmp_path, series, [{"expr": ever, "eval_time": f"{MINUTES}m", "exp_samples": []}])
 
 
 @pytest.mark.parametrize("up", ["0", "_"])

@@ -45,6 +45,7 @@ from partitions.broker.replicas.leadership_transfers import Begun, LeadershipTra
 from partitions.broker.replicas.partition_retention import Limit, Limits, LimitSource
 from partitions.broker.replicas.producer_connections import ProducerConnections
 from partitions.broker.replicas.tier_state import TakeOver
+from partitions.broker.replicas.waiting_records import NextRecord
 from partitions.broker.replicas.watchers import ReplicaWatchers
 from partitions.broker.security import (
     AllowAll,
@@ -580,6 +581,9 @@ class FakeServices(BrokerServices):
 
     def retention_limits(self, topic: str) -> Limits:
         return Limits(Limit(-1, LimitSource.DEFAULT), Limit(-1, LimitSource.DEFAULT))
+
+    def waiting_record(self, group: int, offset: int) -> NextRecord:
+        return NextRecord(offset, 0)
 
     def held_partitions(self) -> list:
         return []

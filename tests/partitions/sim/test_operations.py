@@ -127,7 +127,7 @@ def test_groups_are_told_by_their_coordinator_with_members_offsets_and_lag(
     others = [told(each) for each in cluster.running() if each is not coordinator]
     assert [each["quorate_groups"].value() for each in others] == [0, 0]
     assert not any(each["kafka_consumergroup_lag"].samples for each in others)
-    families = told(coordinator)
+    families = scraped(cluster, coordinator)
     assert families["quorate_group_coordinators"].value(state="active") == 1
     assert families["quorate_groups"].value() == 1
     assert families["kafka_consumergroup_members"].value(consumergroup="g") == 1

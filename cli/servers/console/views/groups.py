@@ -35,7 +35,7 @@ async def listing(visit: Visit) -> Data:
     """
     listed, missing = await lags.listed(visit)
     found = forms.searched(visit, listed, lambda x: f"{x.group} {x.state} {x.type}")
-    if visit.sorts_by("lag", "members"):
+    if visit.sorts_by("lag", "age_s", "members"):
         return {"groups": visit.paged(await lags.rows_of_all(visit, found)), "missing": missing}
     page = visit.paged(found)
     work = partial(lags.rows, visit.client, page.rows)

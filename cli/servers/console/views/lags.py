@@ -72,6 +72,8 @@ def _row(
         "members": len(group.members) if isinstance(group, DescribedGroup) else None,
         "topics": sorted(by_topic),
         "lag": own.lag if isinstance(own, GroupProgress) else None,
+        "age_s": own.age_s if isinstance(own, GroupProgress) else None,
+        "ages_s": {topic: each.age_s for topic, each in by_topic.items()},
         "lags": {topic: each.lag for topic, each in by_topic.items()},
         "problem": told(own) if isinstance(own, ClientError) else None,
     }

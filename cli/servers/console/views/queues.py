@@ -54,7 +54,7 @@ GAPS_S: Final = 60.0
 """What is hidden from a user is cached for this many seconds, since brokers log each refusal."""
 NUMBERS: Final = (
     *("waiting", "locked", "backoff", "delayed", "overdue"),
-    *("done", "expired", "dead", "workers"),
+    *("done", "expired", "dead", "workers", "age_s"),
 )
 COUNTED_BYTES: Final = 4 * 1024 * 1024
 """A queue's detail page reads up to this many bytes of its topic to count the messages exactly. The

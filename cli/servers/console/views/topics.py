@@ -278,7 +278,8 @@ async def readers(visit: Visit, topic: str) -> Data:
     rows = await lags.rows_of_all(visit, listed)
     names = ("group", "state", "type", "is_journal", "members")
     own = [
-        {name: row[name] for name in names} | {"lag": row["lags"][topic]}
+        {name: row[name] for name in names}
+        | {"lag": row["lags"][topic], "age_s": row["ages_s"][topic]}
         for row in rows
         if topic in row["lags"]
     ]

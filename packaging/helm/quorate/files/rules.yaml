@@ -204,28 +204,28 @@ groups:
           summary: "{{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{ end }} keeps refusing connections: {{ $labels.reason }}."
           runbook_url: "@RUNBOOK@#authentication-fails-or-connections-are-refused"
       - alert: "QuorateGroupLagging"
-        expr: "max by (job, group) (quorate_group_lag_records{job=\"@JOB@\", group!=\"\"}) > 1000 unless max by (job, group) (quorate_group_lag_records{job=\"@JOB@\", group!=\"\"}) < sum by (job, group) (delta(quorate_group_committed_offset{job=\"@JOB@\"}[5m]))"
-        for: "10m"
+        expr: "max by (job, group) ((max by (job, group, topic, partition) (quorate_group_lag_age_seconds{job=\"@JOB@\"}) > 600 unless max by (job, group, topic, partition) (max_over_time(quorate_group_lag_age_seconds{job=\"@JOB@\"}[5m])) < max by (job, group, topic, partition) (max_over_time(quorate_group_lag_age_seconds{job=\"@JOB@\"}[5m] offset 10m)) - 60) and on (job, group, topic, partition) changes(quorate_group_committed_offset{job=\"@JOB@\"}[10m]) > 0)"
+        for: "15m"
         labels:
           severity: "warning"
         annotations:
-          summary: "Group {{ $labels.group }} is {{ $value | humanize }} records behind, more than it has read in five minutes."
+          summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind, and does not catch up."
           runbook_url: "@RUNBOOK@#a-group-lags"
       - alert: "QuorateGroupStuck"
-        expr: "max by (job, group, topic, partition) (quorate_group_lag{job=\"@JOB@\"}) > 100 and on (job, group) quorate_group_members{job=\"@JOB@\"} > 0 unless max by (job, group, topic, partition) (changes(quorate_group_committed_offset{job=\"@JOB@\"}[10m])) > 0"
-        for: "10m"
+        expr: "max by (job, group, topic, partition) (quorate_group_stalled_seconds{job=\"@JOB@\"}) > 600 unless on (job, group, topic, partition) (quorate_share_group_locked_records{job=\"@JOB@\"} > 0 or quorate_share_group_backoff_records{job=\"@JOB@\"} > 0)"
+        for: "5m"
         labels:
           severity: "warning"
         annotations:
-          summary: "Group {{ $labels.group }} has members, but commits nothing in {{ $labels.topic }}-{{ $labels.partition }}."
+          summary: "Group {{ $labels.group }} has left a record of {{ $labels.topic }}-{{ $labels.partition }} waiting for {{ $value | humanizeDuration }}."
           runbook_url: "@RUNBOOK@#a-group-lags"
       - alert: "QuorateShareGroupLagging"
-        expr: "sum by (job, group) (quorate_share_group_lag{job=\"@JOB@\"}) > 1000 unless sum by (job, group) (quorate_share_group_lag{job=\"@JOB@\"}) < sum by (job, group) (increase(quorate_share_group_deliveries_total{job=\"@JOB@\"}[5m]))"
-        for: "10m"
+        expr: "max by (job, group) (max by (job, group, topic, partition) (quorate_share_group_lag_age_seconds{job=\"@JOB@\"}) > 600 unless max by (job, group, topic, partition) (max_over_time(quorate_share_group_lag_age_seconds{job=\"@JOB@\"}[5m])) < max by (job, group, topic, partition) (max_over_time(quorate_share_group_lag_age_seconds{job=\"@JOB@\"}[5m] offset 10m)) - 60) and sum by (job, group) (increase(quorate_share_group_deliveries_total{job=\"@JOB@\"}[10m])) > 0 unless sum by (job, group) (quorate_share_group_lag{job=\"@JOB@\"}) <= sum by (job, group) (increase(quorate_share_group_deliveries_total{job=\"@JOB@\"}[5m])) + sum by (job, group) (quorate_share_group_locked_records{job=\"@JOB@\"}) + sum by (job, group) (quorate_share_group_backoff_records{job=\"@JOB@\"})"
+        for: "15m"
         labels:
           severity: "warning"
         annotations:
-          summary: "Share group {{ $labels.group }} is {{ $value | humanize }} records behind, more than it got in five minutes."
+          summary: "Share group {{ $labels.group }} is {{ $value | humanizeDuration }} behind, and does not catch up."
           runbook_url: "@RUNBOOK@#a-group-lags"
       - alert: "QuorateGroupRebalancing"
         expr: "sum by (job, group) (increase(quorate_group_rebalances_total{job=\"@JOB@\"}[10m])) > 5"

@@ -11,6 +11,7 @@ the metadata, except for its disk and its loggers, which only the broker itself 
   `pending_operations`, `health`, `clients`.
 - Tiered storage: `tiering`.
 - What retention keeps: `queues`, `retention`.
+- The age of groups' lag: `record_ages`.
 - Delay topics: the folder `delays`, and `new_delay_topics`.
 - Shared by these handlers: `services`, `hidden_topics`.
 """

@@ -19,6 +19,7 @@ from partitions.broker.replicas.leadership_transfers import Begun, LeadershipTra
 from partitions.broker.replicas.partition_retention import HeldPartition, Limits
 from partitions.broker.replicas.redundancy import Redundancy
 from partitions.broker.replicas.tier_state import PartitionTiers, TakeOver
+from partitions.broker.replicas.waiting_records import NextRecord
 from partitions.broker.replicas.watchers import ReplicaWatchers
 from partitions.broker.storage.readers.pool import ReadPool
 from partitions.object_stores.seam import ObjectStore, ObjectStoreError
@@ -270,6 +271,10 @@ class Configs(Protocol):
 
     def retention_limits(self, topic: str) -> Limits:
         """Return the limits of a topic's retention on this broker."""
+
+    def waiting_record(self, group: int, offset: int) -> NextRecord | None:
+        """Return the first record from `offset` on, in the partition of a Raft group that this
+        broker leads. Return None while that is being read."""
 
     def held_partitions(self) -> Iterable[HeldPartition]:
         """Return the partitions in which this broker's last check of retention found a hold."""

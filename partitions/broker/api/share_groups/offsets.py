@@ -186,7 +186,7 @@ def _topic(
         unknown = ShareProgress(NO_OFFSET, 0, NO_EPOCH)
         start, done, epoch = states.get(ShareKey(group_id, topic.topic_id, number), unknown)
         replica = services.partitions.replica(topic.topic_id, number)
-        end = UNKNOWN if replica is None else replica.high_watermark
+        end = replica.high_watermark if replica is not None and replica.is_leader else UNKNOWN
         if 0 <= number < len(topic.partitions):
             group = topic.partitions[number].group
             end = max(end, ends.get(group, UNKNOWN))

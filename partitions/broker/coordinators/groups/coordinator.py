@@ -742,6 +742,21 @@ class GroupCoordinator(PartitionCoordinator):
             return committed.left_ms
         return max(committed.left_ms, decode_group(committed.members).since_ms)
 
+    @only_reads
+    def last_uses_ms(self, group_id: str) -> dict[str, int]:
+        """Return when a consumer group last used each of its topics: now if a member reads it, and
+        otherwise at its last commit there, or when its last member left."""
+        group, committed = self.groups.get(group_id), self._committed.groups.get(group_id)
+        found: dict[str, int] = {}
+        if committed is not None:
+            left_ms = self._left_ms(group_id, committed)
+            for (topic, _), offset in committed.offsets.items():
+                found[topic] = max(found.get(topic, left_ms), offset.commit_ms)
+        if group is not None and group.machine.size:
+            read = group.machine.topics
+            found |= dict.fromkeys(found if read is None else read, self._reactor.wall_ms())
+        return found
+
     def _unused(self, group_id: str, retention_ms: int | None) -> list[OffsetKey]:
         """Return the keys of the group's offsets that have expired with this retention."""
         group, committed = self.groups.get(group_id), self._committed.groups.get(group_id)

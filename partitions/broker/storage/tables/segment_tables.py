@@ -13,7 +13,7 @@ from partitions.broker.storage import sidecar
 from partitions.broker.storage.files import FileCache
 from partitions.broker.storage.offset_index import START, IndexPoint
 from partitions.broker.storage.sidecar import Aborted, Record, ZeroEntry
-from partitions.broker.storage.states.controls import is_tiering, spent_controls
+from partitions.broker.storage.states.controls import arrival_in, is_tiering, spent_controls
 from partitions.broker.storage.states.transactions import AbortedTransaction
 from partitions.broker.storage.tables.pages import (
     CHECKSUM_MASK,
@@ -35,6 +35,13 @@ PAGE_BYTES = threshold(128 * 1024, tiny=(500,))
 """A page (a range of a segment's `.raft` file that is read at once) grows up to this size. Further
 records begin a new page."""
 _INDEX, _OFFSET, _POSITION, _MAX_BEFORE = range(4)
+
+
+def _last_arrival(zeros: dict[int, ZeroEntry], offset: int) -> int:
+    for zero in reversed(list(zeros.values())):
+        if zero.base <= offset and (arrived_ms := arrival_in(zero.kind, zero.payload)) >= 0:
+            return arrived_ms
+    return -1
 
 
 class SegmentTables:
@@ -271,6 +278,20 @@ class SegmentTables:
             elif page.first_zero:
                 return self._load(number, page).zeros if index <= page.last_zero else {}, until
         return {}, until
+
+    def arrival_at(self, offset: int, base: int) -> int:
+        """Return the time of the segment's last `Arrival` entry before the batch at `offset`, or
+        -1. The segment begins at the offset `base`."""
+        if (arrived_ms := _last_arrival(self.fresh.zeros, offset)) >= 0:
+            return arrived_ms
+        pages = self._pages()
+        for number in reversed(range(len(pages))):
+            is_later = number > 0 and base + pages[number - 1].point_offset > offset
+            if pages[number].first_zero and not is_later:
+                arrived_ms = _last_arrival(self._load(number, pages[number]).zeros, offset)
+                if arrived_ms >= 0:
+                    return arrived_ms
+        return -1
 
     def find_aborted(self, low: int, high: int) -> Generator[AbortedTransaction, None, bool]:
         """Yield the aborted transactions with records at offsets `low` to `high` - 1. The generator

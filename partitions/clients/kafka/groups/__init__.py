@@ -1,7 +1,7 @@
 """Administers groups of all kinds, and consumes as a member of a share group.
 
 - `descriptions` lists, describes and deletes groups.
-- `progress` reads their offsets and their lag.
+- `progress` reads their offsets and their lag, and `ages` how long that has waited.
 - `resets` moves and deletes their offsets.
 - `starts` copies where they start without a commit.
 - `share_consumer` is a member of a share group.

@@ -1,12 +1,13 @@
 """Reads the committed offsets of groups, and computes their lag."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from partitions.clients.kafka import offsets
 from partitions.clients.kafka.client import Client
 from partitions.clients.kafka.errors import ClientError
+from partitions.clients.kafka.groups.ages import RecordPosition, ages_s, oldest
 from partitions.clients.kafka.groups.descriptions import (
     DescribedGroup,
     GroupProtocol,
@@ -46,6 +47,8 @@ class PartitionProgress(NamedTuple):
     end: int | None
     lag: int | None
     metadata: str | None
+    age_s: int | None = None
+    """How long the oldest record of the lag has been waiting."""
 
 
 class GroupProgress(NamedTuple):
@@ -64,6 +67,13 @@ class GroupProgress(NamedTuple):
         """Return the total lag, or None if a partition has failed or none has a known lag."""
         lags = [each.lag for each in self.partitions.values() if each.lag is not None]
         return sum(lags) if lags and not self.failures else None
+
+    @property
+    def age_s(self) -> int | None:
+        """Return the highest age, or None if the lag or one of the ages is unknown."""
+        if self.lag is None:
+            return None
+        return oldest([each.age_s for each in self.partitions.values() if each.lag is not None])
 
     def by_topic(self) -> dict[str, GroupProgress]:
         """Split the group's offsets and lag by topic."""
@@ -188,7 +198,17 @@ async def _compare(
         for partition in [each for each in wanted[group.name] if each not in hidden]:
             start = starts.get(partition) if partition in unread[group.name] else None
             _add(found[group.name], partition, known.get(partition), start, ends[partition])
+    await _add_ages(client, found.values())
     return found
+
+
+async def _add_ages(client: Client, groups: Collection[GroupProgress]) -> None:
+    rows = [(own.partitions, *item) for own in groups for item in own.partitions.items()]
+    behind = [RecordPosition(at, each.offset or 0) for _, at, each in rows if each.lag]
+    ages = await ages_s(client, behind)
+    for partitions, at, each in rows:
+        age_s = ages.get(RecordPosition(at, each.offset or 0)) if each.lag else each.lag
+        partitions[at] = each._replace(age_s=age_s)
 
 
 async def _uncommitted(

@@ -12,6 +12,8 @@ class OffsetRow(TypedDict):
     offset: int | None
     end: int | None
     lag: int | None
+    age_s: int | None
+    """How long the oldest record of the lag has been waiting."""
 
     # Only consumer groups and streams groups have these.
     member: NotRequired[str | None]
@@ -58,6 +60,7 @@ class ProgressRow(TypedDict):
     """A consumer, share or streams group's offsets in all its partitions, and its total lag."""
 
     lag: int | None
+    age_s: int | None
     offsets: list[OffsetRow]
     hidden_partitions: int
     failures: list[str]

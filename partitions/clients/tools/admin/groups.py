@@ -60,9 +60,8 @@ async def listing(client: Client) -> tuple[list[ListedGroupSummary], list[Failed
 
 async def lags(
     client: Client, listed: Sequence[ListedGroupSummary]
-) -> dict[str, int | Failed | None]:
-    """Return the total lag of each listed group. The value is a failure if the lag could not be
-    determined, and None if the group has no partition with a known lag.
+) -> dict[str, GroupProgress | Failed]:
+    """Return the lag of each listed group, or a failure if that could not be determined.
 
     This turns the client's retries off, so that a missing leader does not hold up the list.
     """
@@ -73,7 +72,7 @@ async def lags(
         else GroupProtocol.CLASSIC
         for each in listed
     }
-    found: dict[str, int | Failed | None] = {}
+    found: dict[str, GroupProgress | Failed] = {}
     described = await descriptions.describe_listed(client, listed)
     for name, own in (await progress_of_all(client, kinds, described)).items():
         if isinstance(own, ClientError):
@@ -81,7 +80,7 @@ async def lags(
         elif own.failures:
             found[name] = offsets_failure(*next(iter(own.failures.items())))
         else:
-            found[name] = own.lag
+            found[name] = own
     return found
 
 
@@ -179,6 +178,7 @@ def _progress(found: GroupProgress, offsets: list[OffsetRow]) -> ProgressRow:
     failures = [offsets_failure(*each) for each in found.failures.items()]
     return {
         "lag": found.lag,
+        "age_s": found.age_s,
         "offsets": offsets,
         "hidden_partitions": found.hidden,
         "failures": [each.message for each in failures],
@@ -208,6 +208,7 @@ def _offset_row(partition: TopicPartition, found: PartitionProgress) -> OffsetRo
         "offset": found.offset,
         "end": found.end,
         "lag": found.lag,
+        "age_s": found.age_s,
     }
 
 

@@ -55,6 +55,7 @@ from . import describe_log_dirs as describe_log_dirs
 from . import describe_producers as describe_producers
 from . import describe_queues as describe_queues
 from . import describe_quorum as describe_quorum
+from . import describe_record_ages as describe_record_ages
 from . import describe_retention as describe_retention
 from . import describe_room_state as describe_room_state
 from . import describe_share_group_offsets as describe_share_group_offsets

@@ -147,6 +147,9 @@ def _own_requests(m: Any) -> dict[int, Any]:
             group_id="g", topics=[m.ImportedTopicStart(name="t", from_start=b"\x01")]
         ),
         21101: lambda: m.DescribeGroupActivityRequest(group_id="g"),
+        21105: lambda: m.DescribeRecordAgesRequest(
+            positions=[m.RecordPosition(topic="t", partition=0, offset=0)]
+        ),
         21100: lambda: m.ListClientsRequest(),  # noqa: PLW0108
         21007: lambda: m.ExportScramCredentialsRequest(),  # noqa: PLW0108
         21008: lambda: m.ImportScramCredentialsRequest(

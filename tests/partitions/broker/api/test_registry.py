@@ -138,7 +138,7 @@ def test_what_is_advertised() -> None:
 
 
 OWN = dict.fromkeys(range(21000, 21012), (0, 0))
-OWN[21080] = (0, 0)
+OWN[21080] = OWN[21105] = (0, 0)
 OWN |= dict.fromkeys(range(21030, 21035), (0, 0))
 OWN |= dict.fromkeys((21102, 21103), (0, 0))
 OWN |= dict.fromkeys((21011, 21101), (0, 1)) | {21100: (0, 2)}

@@ -8,6 +8,7 @@ import pytest
 from partitions.broker.coordinators.groups.share import traffic
 from partitions.broker.coordinators.groups.share.share_partition import AcknowledgeType, ShareLimits
 from partitions.broker.ops import group_metrics, groups, share_groups
+from partitions.broker.ops.share_summaries import summarize
 from partitions.protocol import wire
 from partitions.protocol.redelivery_backoff import RedeliveryBackoff
 from raftlog.metrics.exposition import Row
@@ -35,13 +36,15 @@ def told(services: FakeServices) -> dict[str, list[Row]]:
             of={each.group: each.high_watermark for each in services.replicas.values()}.get,
             start_of=lambda group: 0,
         ),
-        share_summaries=SimpleNamespace(told={}),
+        share_summaries=SimpleNamespace(all=lambda: [summarize(services.groups, services.image())]),
+        lag_watch=SimpleNamespace(age_s=lambda *_: None),
+        engine=SimpleNamespace(reactor=services.reactor),
         metadata=SimpleNamespace(image=services.image()),
     )
     seen, shares = groups.GroupTotals(), share_groups.ShareGroupTotals()
     list(groups.scan_groups(sources, seen))
     list(share_groups.scan_share_groups(sources, shares))
-    found = group_metrics.rows(seen, shares, services.share_groups.traffic)
+    found = group_metrics.rows(seen, shares, services.share_groups.traffic, (), 0)
     return {each.name: list(each.make()) for each in found} | {
         "left out": [((), shares.left_out)],
         "live left out": sorted(seen.live_left_out | shares.live_left_out),

@@ -83,6 +83,8 @@ class MeteredCluster(SimCluster):
         self.start()
         self.run(self.all_alive())
         self.measured = self.controller()
+        for broker in self.brokers.values():  # Its check would count for whichever job it meets.
+            broker.broker.lag_watch.task.cancel()
 
     def measure(self, work, brokers=()) -> StepMeter:
         """Run a coroutine, and count the steps of `brokers`, or of the measured one, meanwhile."""

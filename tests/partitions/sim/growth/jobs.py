@@ -10,6 +10,7 @@ from partitions.broker.ops.sources import ConnectionStatistics
 from partitions.broker.replicas.preferred_leaders import MORE_US
 from partitions.protocol.wire import ApiKey, incremental_alter_configs
 from partitions.testing.tasks import Promise
+from raftlog import tasks as coroutines
 from raftlog.boundary import PeriodicTask
 from tests.partitions.broker.api.ordinary import error_codes
 from tests.partitions.sim.growth.cluster import SECOND_US
@@ -81,6 +82,13 @@ async def read_metrics(cluster):
         _run_steps(cluster.measured.process, steps, ended)
         await ended
         await answered
+
+
+async def check_lag(cluster):
+    ended, broker = Promise(), cluster.measured
+    work = broker.broker.lag_watch.check()
+    broker.process.call_soon(partial(coroutines.run, work, ended.resolve))
+    await ended
 
 
 def _run_steps(process, steps, ended):
@@ -155,6 +163,7 @@ def _jobs(cluster):
     for key in NARROW_KEYS:
         yield key.name, ask(cluster, key)
     yield "assignment", consumers_beat(cluster)
+    yield "lag", check_lag(cluster)
     yield "metrics", read_metrics(cluster)
     yield (
         "a default of all topics",

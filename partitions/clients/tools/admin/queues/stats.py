@@ -7,6 +7,7 @@ from functools import partial
 from typing import NamedTuple, TypedDict
 
 from partitions.clients.kafka import Client, TopicPartition
+from partitions.clients.kafka.groups.ages import RecordPosition, ages_s, oldest
 from partitions.clients.kafka.groups.descriptions import GroupProtocol, describe
 from partitions.clients.kafka.groups.progress import GroupPosition, positions
 from partitions.clients.tools.admin import configs, delays
@@ -44,6 +45,8 @@ class QueueStats(TypedDict):
 
     queue: str
     open: int
+    age_s: int | None
+    """How long the oldest open message has been waiting."""
     locked: int | None
     done: int
     expired: int
@@ -190,6 +193,10 @@ async def _row(
     counter = new_counter(committed=isolation == "read_committed")
     ahead = await counter.count({at: range(x.start, x.end) for at, x in partitions.items()})
     left = sum(min(ahead[at], each.open) for at, each in said.items())
+    behind = [
+        RecordPosition(at, partitions[at].start) for at in said if ahead[at] and said[at].open
+    ]
+    ages = await ages_s(client, behind)
     expired = sum(min(each.expired, partitions[at].first) for at, each in said.items())
     before = await counter.count({at: range(x.first, x.start) for at, x in partitions.items()})
     passed = sum(each.first for each in partitions.values()) + sum(before.values())
@@ -205,6 +212,7 @@ async def _row(
     found: QueueStats = {
         "queue": queue.name,
         "open": left,
+        "age_s": oldest([ages.get(each) for each in behind]),
         "locked": None if workers else 0,
         "done": passed + sum(ahead.values()) - left - expired,
         "expired": expired,
