@@ -139,6 +139,7 @@ class TlsContext:
         no such setting."""
         self._server_names = ServerNames()
         self.current = self._make_current(self._material)
+        self._requesting: ssl.SSLContext | None = None
         self._check_peer = check_peer
         self._has_passed = not self._peers_objection(self._material)
         self.expiry = self._expiry()
@@ -178,6 +179,7 @@ class TlsContext:
                 names=", ".join(lost),
             )
         self._material, self.current, self._has_passed = renewal
+        self._requesting = None
         self.expiry, self._has_warned = self._expiry(), False
         log.info("certificates were read again", listener=self._listener)
         return ""
@@ -186,6 +188,21 @@ class TlsContext:
     def verifies(self) -> bool:
         """Whether connections request a certificate from the other side."""
         return self._verification != ssl.CERT_NONE
+
+    @property
+    def requires_certificate(self) -> bool:
+        """Whether the handshake fails if the other side has no certificate."""
+        return self._verification == ssl.CERT_REQUIRED
+
+    def requesting(self) -> ssl.SSLContext:
+        """Return a server's context that requests a certificate, if there are CAs to verify one,
+        even if `current` does not."""
+        if self.verifies or not self._material.trusted:
+            return self.current
+        if self._requesting is None:
+            self._requesting = self._make_current(self._material)
+            self._requesting.verify_mode = ssl.CERT_OPTIONAL
+        return self._requesting
 
     def warnings(self) -> list[str]:
         """Return why peers or clients would probably refuse this server's certificate.

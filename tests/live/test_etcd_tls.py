@@ -111,6 +111,33 @@ def test_others_are_refused_and_the_log_says_why(etcd: Port) -> None:
     etcd.wait_logged("this port needs TLS: use https://")
 
 
+def test_tls_alone_on_a_network_admits_only_clients_with_a_certificate(tmp_path: Path) -> None:
+    port = Port(tmp_path)
+    with sasl_broker(
+        tmp_path,
+        f"store.etcd.listener=0.0.0.0:{port.port}",
+        f"store.listener=0.0.0.0:{port.own_port}",
+        "listener.security.protocol.map=CLOSED:PLAINTEXT,OPEN:PLAINTEXT,ETCD:SSL,STORE:SSL",
+        f"ssl.keystore.location={port.own}",
+        f"ssl.truststore.location={port.trusted}",
+    ):
+        port.wait_logged("clients without a certificate are refused")
+        assert port.etcdctl("put", "a", "1") == "OK\n"
+        with pytest.raises(CalledProcessError):
+            port.etcdctl("del", "a", certificate=False)
+        address = f"{HOST}:{port.own_port}"
+        bare = metadata.Tls(trusted_ca_file=port.trusted)
+        own = metadata.Tls(trusted_ca_file=port.trusted, cert_file=port.client)
+        with metadata.blocking.connect(address, tls=bare, timeout=PATIENCE_S) as store:
+            with pytest.raises(metadata.PermissionDenied, match=r"unsafe\.open\.store"):
+                store.delete("a")
+            with metadata.blocking.connect(address, tls=own, timeout=PATIENCE_S) as certified:
+                certified.add_user("root", "root's")
+                certified.grant_role("root", "root")
+                certified.enable_auth()
+        assert port.etcdctl("get", "a", "--user", "root:root's", certificate=False) == "a\n1\n"
+
+
 def test_connections_outlive_a_renewed_certificate(etcd: Port) -> None:
     etcd.etcdctl("put", "a", "1")
 

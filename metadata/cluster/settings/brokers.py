@@ -244,7 +244,8 @@ LISTENERS: tuple[ConfigDef, ...] = (
         boolean(default=False),
         "Serve the key-value store to everybody who reaches its ports. Without this, "
         "`store.listener` needs a loopback address, TLS or `store.secret`, and "
-        "`store.etcd.listener` a loopback address or TLS.",
+        "`store.etcd.listener` a loopback address or TLS. With TLS alone, clients need a "
+        "certificate until the store's authentication is enabled.",
         kafka=False,
     ),
     ConfigDef(

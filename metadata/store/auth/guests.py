@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from metadata.rpc import Handler, OnAnswer, RpcAnswer
 from metadata.store import errors
-from metadata.store.auth.changes import RequestUser
+from metadata.store.auth.changes import AuthErrorReason, RequestUser
 from metadata.store.auth.permissions import RequiredAccess
-from metadata.store.errors import Refused, StoreError
+from metadata.store.errors import PermissionDenied, Refused, StoreError, Unavailable
 from raftlog.errors import PeerFault
 from raftlog.types import ReplicaId
 
@@ -28,6 +28,8 @@ class Guest(NamedTuple):
     is_member: bool = True
     user: str = ""
     """The common name in its certificate, or ""."""
+    refusal: str = ""
+    """Why its requests are refused while authentication is off, or "" if they are not."""
 
     def check_member(self) -> None:
         """Raise PeerFault unless a member has connected. Call this for requests that only members
@@ -51,14 +53,18 @@ class GuestUsers:
         self._member = member
         self._auth, self._permissions = member.machine.auth, member.machine.permissions
         self._users: dict[int, RequestUser | None] = {}
+        self._refusals: dict[int, str] = {}
 
     def connected(self, client: int, guest: Guest) -> None:
         """Register a new connection, with the user that its certificate names, if any."""
         self._users[client] = RequestUser.certified(guest.user, relayed=False)
+        if guest.refusal:
+            self._refusals[client] = guest.refusal
 
     def disconnected(self, client: int) -> None:
         """Forget the user of a connection that was closed."""
         self._users.pop(client, None)
+        self._refusals.pop(client, None)
 
     def of(self, client: int) -> RequestUser | None:
         """Return the user of a connection, or None if it has not authenticated."""
@@ -67,11 +73,13 @@ class GuestUsers:
     def guarded(self, serve: Handler, need: RequiredAccess) -> Handler:
         """Wrap a handler so that it only serves clients with the required access. An unexpected
         exception of the handler closes the client's connection."""
-        auth, check = self._auth, self._permissions.check
+        auth, check, refusals = self._auth, self._permissions.check, self._refusals
 
         def guard(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
             try:
-                if not auth.enabled or self.allows(sender.node, on_answer, check, need):
+                if not auth.enabled and sender.node in refusals:
+                    on_answer(self._refused(refusals[sender.node]))
+                elif not auth.enabled or self.allows(sender.node, on_answer, check, need):
                     serve(sender, arguments, on_answer)
             except PeerFault:
                 raise
@@ -79,6 +87,11 @@ class GuestUsers:
                 self._fail(sender.node, error)
 
         return guard
+
+    def _refused(self, reason: str) -> RpcAnswer:
+        if self._member.reads.is_catching_up():  # It may yet learn that authentication is enabled.
+            return refusal(Unavailable("the member has not caught up since its start"))
+        return refusal(PermissionDenied(reason, AuthErrorReason.DENIED))
 
     def contained(self, client: int, step: Callable[..., object]) -> Callable[..., None]:
         """Wrap a later callback of a request, so that an unexpected exception closes the client's

@@ -57,6 +57,7 @@ class EtcdCall(ABC):
         "on_drained",
         "on_ended",
         "on_last_request",
+        "refusal",
         "requires_leader",
         "state",
         "token",
@@ -80,6 +81,8 @@ class EtcdCall(ABC):
         self.token = b""
         self.common_name = ""
         """From the client's TLS certificate; empty without one."""
+        self.refusal = ""
+        """Why the client is refused while authentication is off, or "" if it is not."""
         self.user: RequestUser | None = None
         """The user that the token or the certificate identifies, cached at first use."""
         self.need = _ROOT

@@ -11,6 +11,7 @@
 - `client` implements the interface for members in other processes, and `dialling` picks one of
   them. `stalls` notices one that cannot serve. `client_connections` has both ends of those
   connections, and `protection` their secrets and TLS. `guest_service` joins them to a member.
+  `certificate_rule` keeps clients without a certificate out of a port that has only TLS.
 - `etcd` is the port for clients of etcd's API.
 - `snapshot_files` saves files, `snapshots` restores them, and `copying` copies into a running
   store. `salvage` advises on a directory that an interrupted write has damaged.

@@ -346,7 +346,7 @@ class StoreGuests:
             raise PeerFault(f"{guests_max()} clients are already connected")
         sock.sendall(await demand_proof(sock, demanded, hello, mine, alternate.encode()))
         user = "" if _field(hello, "login") is True else protection.user(sock)
-        return Guest(protection.admits_member(sock, secret), user)
+        return Guest(protection.admits_member(sock, secret), user, protection.refusal(sock))
 
 
 def _field(hello: bytes, name: str) -> object:

@@ -21,6 +21,7 @@ from metadata.store.etcd.services.pages import pages_of
 from metadata.store.etcd.services.table import methods_of
 from metadata.store.etcd.services.watches import WatchService
 from metadata.store.host.auth import hash_in_threads
+from metadata.store.host.certificate_rule import MEMBER_ADVICE, CertificateRule
 from metadata.store.host.client_connections import (
     ALL_PENDING_BYTES_MAX,
     PENDING_BYTES_MAX,
@@ -64,6 +65,7 @@ class TransportConnection(Protocol):
     """The protocol state of one connection, for gRPC or for the JSON gateway."""
 
     common_name: str
+    refusal: str
 
     @property
     def queued_bytes(self) -> int:
@@ -162,6 +164,9 @@ async def start(
     cluster_id = host.properties.cluster_id
     complaints = Complaints(member.reactor)
     url = advertise or url_of(listener, member, name, context)
+    rule = None
+    if context is not None and not (is_local or protection.unsafe_open):
+        rule = CertificateRule(context, member.machine.auth, url, MEMBER_ADVICE)
     nursery.start_soon(
         partial(
             serve_etcd,
@@ -172,6 +177,7 @@ async def start(
             run_pass=mesh.run_pass,
             complaints=complaints,
             tls=context,
+            rule=rule,
         )
     )
     if context is not None and protection.followed:  # it may share files with the member's port
@@ -211,13 +217,14 @@ async def serve_etcd(
     complaints: Complaints,
     tls: TlsContext | None = None,
     connections_max: int = sys.maxsize,
+    rule: CertificateRule | None = None,
 ) -> NoReturn:
     """Serve etcd's API for one member until cancelled. `url` is advertised to clients in the list
     of members."""
     if tls is not None:
         tls.advertised_hosts = [urlsplit(url).hostname or ""]
     hash_in_threads(member)
-    port = EtcdPort(api_of(member, cluster_id, url), member, run_pass, complaints, tls)
+    port = EtcdPort(api_of(member, cluster_id, url), member, run_pass, complaints, tls, rule)
     with listener:
         await port.serve(listener, guests_max(connections_max))
 
@@ -232,12 +239,14 @@ class EtcdPort:
         run_pass: RunPass,
         complaints: Complaints,
         tls: TlsContext | None,
+        rule: CertificateRule | None = None,
     ) -> None:
         self._api = api
         self._reactor = member.reactor
         self._run_pass = run_pass
         self._complaints = complaints
         self._tls = tls
+        self._rule = rule
         self._clients: dict[_Client, None] = {}
         self._boundary = member.boundary
         self._call_soon: Callable[[Callable[[], None]], object] = member.reactor.call_soon
@@ -291,7 +300,8 @@ class EtcdPort:
 
     async def _serve_encrypted(self, sock: socket.socket, tls: TlsContext) -> None:
         refuse = partial(self._complaints.warning, "client refused", peer=peer_of(sock))
-        with TlsSocket(sock, tls.current, server=True) as secured:
+        context = tls.current if self._rule is None else self._rule.context()
+        with TlsSocket(sock, context, server=True) as secured:
             try:
                 await secured.shake_hands()
                 valid_s = seconds_valid(secured)
@@ -306,7 +316,8 @@ class EtcdPort:
                     await self._serve(secured)
 
     async def _serve(self, sock: socket.socket) -> None:
-        client = _Client(sock, self)
+        user = common_name(sock) if self._tls is not None and self._tls.verifies else ""
+        client = _Client(sock, self, user, "" if self._rule is None else self._rule.refusal(sock))
         self._clients[client] = None
         due_us = self._reactor.now_us() + FIRST_BYTES_US
         self._reactor.call_at(due_us, client.end_if_silent)
@@ -347,10 +358,10 @@ class EtcdPort:
 class _Client:
     """Connects one client's socket to its gRPC or JSON transport."""
 
-    def __init__(self, sock: socket.socket, port: EtcdPort) -> None:
+    def __init__(self, sock: socket.socket, port: EtcdPort, user: str, refusal: str) -> None:
         self.stream = Stream(sock, max_pending_bytes=PENDING_BYTES_MAX, on_sent=self._sent)
         self._port = port
-        self._common_name = common_name(sock)
+        self._common_name, self._refusal = user, refusal
         self._connection: TransportConnection | None = None
         self._unsent = 0
         self._finishing = False
@@ -372,6 +383,7 @@ class _Client:
                 return 0, len(HTTP2)
             self._connection = self._port.connection(self, bytes(view[: len(HTTP2)]))
             self._connection.common_name = self._common_name
+            self._connection.refusal = self._refusal
         return (len(view), 0) if self._finishing else self._connection.receive(view)
 
     def write(self, buffers: list[Buffer]) -> None:

@@ -18,6 +18,7 @@ from metadata.store.host import full_disk
 from metadata.store.host.background import background
 from metadata.store.host.blocks import async_block, require_trio
 from metadata.store.host.bootstrap import ensure_bootstrapped
+from metadata.store.host.certificate_rule import MEMBER_ADVICE, CertificateRule
 from metadata.store.host.client_connections import StoreConnections
 from metadata.store.host.guest_service import guests_of
 from metadata.store.host.member import LocalStore
@@ -75,9 +76,9 @@ class _Opened:
         limits: StoreLimits,
         protection: Protection,
         objects: ReplicatedObjects | None,
-        is_local: bool,
+        listen: tuple[str, int],
     ) -> None:
-        """`is_local` says that the member's port is on the loopback interface."""
+        is_local = is_loopback(listen[0])
         self._is_open = not (is_local or protection.keeps_clients_out)
         self.host = host
         self.peers = peers
@@ -85,6 +86,7 @@ class _Opened:
         self._limits = limits
         machine = StoreMachine(objects)
         machine.on_allocated = Heap().tidy
+        self._listen, self._has_only_tls = listen, protection.has_only_tls and not is_local
         self._replica = MachineReplica(
             machine,
             command_bytes_max=ENTRY_BYTES_MAX,
@@ -113,6 +115,10 @@ class _Opened:
         mesh = self.host.mesh
         assert mesh is not None
         mesh.accepts_plain = self._protection.has_derived_certificate
+        if self._has_only_tls and (tls := self._protection.accepting):
+            self._protection.certificate_rule = CertificateRule(
+                tls, self.member.machine.auth, join(*self._listen), MEMBER_ADVICE
+            )
         guests = mesh.guests = guests_of(
             self.member, properties.cluster_id, mesh.run_pass, Complaints(reactor), self._protection
         )
@@ -257,8 +263,9 @@ async def open_store(
     - `alternate_secret` and `alternate_peer_secret` are accepted too, while a secret is rotated.
     - With `secret_optional` and `peer_secret_optional`, those who have no such secret are accepted
       too, while a running store gets its first one.
-    - A member that does not listen on loopback needs `secret` or `tls`. With `unsafe_open`, it and
-      its port for etcd's API start without, and serve everybody who reaches them.
+    - A member that does not listen on loopback needs `secret` or `tls`. With `tls` alone, it
+      refuses clients that have no certificate, until authentication is enabled. With `unsafe_open`,
+      it and its port for etcd's API need none of these, and serve everybody who reaches them.
     - `listen` is the address to bind, if `address` is not one of this machine (containers, NAT).
     - With `sync=False`, writes do not wait for the disk, so a power loss may lose acknowledged
       ones.
@@ -316,7 +323,7 @@ async def open_store(
             unsafe_open=unsafe_open,
         )
         others = StorePeers(host.fs, host, address, moved, is_syncobj=objects is not None)
-        return _Opened(host, others, limits, protection, objects, is_loopback(where[0]))
+        return _Opened(host, others, limits, protection, objects, where)
 
     # A recovery would apply the log for a second time to the program's own objects.
     supervisor = _Supervisor(prepare, peers, where, protection, timeout, may_reopen=objects is None)

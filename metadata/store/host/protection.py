@@ -17,6 +17,7 @@ from typing import NoReturn
 
 from metadata.input.certificates import read_pem
 from metadata.store import arguments
+from metadata.store.host.certificate_rule import CertificateRule
 from metadata.store.tls import MEMBER_URI, Tls
 from raftlog.errors import Misconfigured, PeerFault
 from raftlog.host.threads import in_thread
@@ -46,7 +47,9 @@ class Protection:
         self.secret_optional = self.peer_secret_optional = False
         """Whether clients, or members, may also come without a secret."""
         self.unsafe_open = False
-        """Whether ports on a network may have neither a secret nor TLS."""
+        """Whether ports on a network may serve everybody."""
+        self.certificate_rule: CertificateRule | None = None
+        """Set by the owner of a port on a network, if `has_only_tls`."""
         self.is_member = False
         """True if this process connects to others as a member, not as a client."""
         self.authenticates = False
@@ -132,8 +135,14 @@ class Protection:
         """Build the security settings (shared secret and TLS) for the port on which a Kafka broker
         serves its key-value store. Only clients connect to that port, never members."""
         made = cls(secret)
-        made.accepting, made._names_users, made._members_connect = context, True, False
+        made.accepting, made._members_connect = context, False
+        made._names_users = context is not None and context.verifies
         return made
+
+    @property
+    def has_only_tls(self) -> bool:
+        """Return whether the port demands TLS, has no secret, and was not left open by choice."""
+        return self._demands_tls and not (self.secret.strip() or self.unsafe_open)
 
     @property
     def keeps_clients_out(self) -> bool:
@@ -188,8 +197,10 @@ class Protection:
             return sock
         if not self._demands_tls and sock.recv(1, socket.MSG_PEEK) != bytes([HANDSHAKE_RECORD]):
             return sock
+        rule = self.certificate_rule
+        context = self.accepting.current if rule is None else rule.context()
         try:
-            return await _after_handshake(TlsSocket(sock, self.accepting.current, server=True))
+            return await _after_handshake(TlsSocket(sock, context, server=True))
         except NotTls:
             raise PeerFault(f"this port needs TLS: {self.advice}") from None
 
@@ -228,6 +239,10 @@ class Protection:
         """Return the user that the other side's certificate names, or "" if there is none or this
         port does not take users from certificates."""
         return common_name(sock) if self._names_users else ""
+
+    def refusal(self, sock: socket.socket) -> str:
+        """Return why a client's requests are refused while authentication is off, or ""."""
+        return "" if self.certificate_rule is None else self.certificate_rule.refusal(sock)
 
 
 def _checked(secret: object, tls: object) -> str:

@@ -472,7 +472,8 @@ class Store(AuthMethods):
         (docs/start/install.md).
 
         - `address` is host:port, or a port on this machine's loopback interface. Other addresses
-          need TLS, unless the store was opened with `unsafe_open`.
+          need TLS, and their clients a certificate or a user, unless the store was opened with
+          `unsafe_open`.
         - `tls` is True for the member's own certificates, if it has any, False for none, or a `Tls`
           with other certificates.
         - `advertise` is the URL that the list of members gives to clients, if they do not reach

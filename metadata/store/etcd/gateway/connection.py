@@ -70,6 +70,8 @@ class GatewayConnection:
     It implements `metadata.store.host.etcd.TransportConnection`.
     """
 
+    refusal = ""
+    """See `EtcdCall.refusal`."""
     common_name = ""
     """From the client's TLS certificate; empty without one."""
 
@@ -191,6 +193,7 @@ class GatewayConnection:
         self._call = call = GatewayCall(self._responses, method, self._end)
         token = next((value for name, value in head.headers if name in _TOKENS), b"")
         call.token, call.common_name = token.removeprefix(b"Bearer "), self.common_name
+        call.refusal = self.refusal
         call.requires_leader = _REQUIRE_LEADER in head.headers
         body = b"".join(self._body)
         self._body.clear()

@@ -58,6 +58,8 @@ class GrpcConnection:
     It implements `metadata.store.host.etcd.TransportConnection`.
     """
 
+    refusal = ""
+    """See `EtcdCall.refusal`."""
     common_name = ""
     """From the client's TLS certificate; empty without one."""
 
@@ -246,6 +248,7 @@ class GrpcConnection:
         else:
             call = calls.open[stream] = GrpcCall(calls, stream, head.method, head.requires_leader)
             call.token, call.common_name = head.token, self.common_name
+            call.refusal = self.refusal
             if last:
                 call.receive(b"", last)
             elif head.requires_leader and head.method.many_requests:

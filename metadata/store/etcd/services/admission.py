@@ -1,4 +1,5 @@
-"""Checks that a caller may use a method, while authentication is enabled.
+"""Checks that a caller may use a method: by its user while authentication is enabled, and
+otherwise by whether its port refuses it.
 
 Permissions on keys are checked later: by the services when they read, and when writes are applied.
 """
@@ -10,11 +11,19 @@ from typing import Any, Final
 
 from metadata.store.auth.permissions import RequiredAccess
 from metadata.store.errors import LoginRequired
-from metadata.store.etcd.call import REQUEST_BYTES_MAX, EtcdCall, Method, Serve
+from metadata.store.etcd.call import (
+    PERMISSION_DENIED,
+    REQUEST_BYTES_MAX,
+    EtcdCall,
+    GrpcStatus,
+    Method,
+    Serve,
+)
 from metadata.store.etcd.errors import TOO_MANY_REQUESTS
 from metadata.store.etcd.services.backend import EtcdBackend, Rejected, end_for, guarded
 from metadata.store.etcd.services.leader_requirement import LeaderRequirement
 
+HEALTH: Final = "grpc.health.v1.Health"
 NEEDS: Final = {
     "etcdserverpb.KV": dict.fromkeys(("Range", "Put", "DeleteRange", "Txn"), RequiredAccess.USER),
     "etcdserverpb.Cluster": {"MemberList": RequiredAccess.USER},
@@ -29,7 +38,7 @@ NEEDS: Final = {
 services. A method that neither table covers requires the role root."""
 OF_SERVICES: Final = {
     "etcdserverpb.Watch": RequiredAccess.NOTHING,  # it refuses single watches instead
-    "grpc.health.v1.Health": RequiredAccess.NOTHING,
+    HEALTH: RequiredAccess.NOTHING,
     "etcdserverpb.Lease": RequiredAccess.USER,
     "v3lockpb.Lock": RequiredAccess.USER,
     "v3electionpb.Election": RequiredAccess.USER,
@@ -56,14 +65,16 @@ class RequestAdmission:
         auth, need, serve = self._backend.auth, need_of(method.path), method.serve
         contain = partial(self._backend.member.boundary.contain, f"request {method.path[1:]}")
         require_leader = partial(self._leader.admit, is_stream=method.many_responses)
+        is_probe = method.path.startswith(f"/{HEALTH}/")
+        admitted = serve if is_probe else partial(self._unless_refused, serve)
 
         def check(call: EtcdCall, request: Any) -> None:
             call.need, call.contain = need, contain
             try:
                 if call.requires_leader and not require_leader(call):
                     return
-                if auth.enabled or call.token:
-                    self._admit(call, request, serve)
+                if auth.enabled or call.token or (call.refusal and not is_probe):
+                    self._admit(call, request, admitted)
                 else:
                     serve(call, request)
             except Exception as error:
@@ -74,12 +85,24 @@ class RequestAdmission:
     def _admit(self, call: EtcdCall, request: Any, serve: Serve) -> None:
         if type(call.state) is _Held:
             call.state.add(request)
-        elif call.state is None and self._authenticator.is_ahead(call.token):
+        elif call.state is None and self._is_behind(call):
             held = _Held(call, lambda each: self._serve(call, each, serve))
             held.add(request)
             self._backend.when_current(call, held.release)
         else:
             self._serve(call, request, serve)
+
+    def _is_behind(self, call: EtcdCall) -> bool:
+        """Return whether entries that this member has yet to apply may admit the caller."""
+        is_refused = bool(call.refusal) and not self._backend.auth.enabled
+        if is_refused and self._backend.member.reads.is_catching_up():
+            return True
+        return self._authenticator.is_ahead(call.token)
+
+    def _unless_refused(self, serve: Serve, call: EtcdCall, request: Any) -> None:
+        if call.refusal and not self._backend.auth.enabled:
+            raise Rejected(GrpcStatus(PERMISSION_DENIED, f"etcdserver: {call.refusal}"))
+        serve(call, request)
 
     def _serve(self, call: EtcdCall, request: Any, serve: Serve) -> None:
         if call.user is not None and call.token:
@@ -90,9 +113,8 @@ class RequestAdmission:
 
 
 class _Held:
-    """Holds a call's requests until this member has applied the entry that made its token.
-
-    Another member, which is further ahead in the log, issued the token.
+    """Holds a call's requests until this member has applied the entry that made its token, or
+    enabled authentication. Other members are further ahead in the log.
     """
 
     def __init__(self, call: EtcdCall, serve: Callable[[Any], None]) -> None:

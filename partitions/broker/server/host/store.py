@@ -11,10 +11,13 @@ import trio
 from metadata.cluster.settings import BrokerSettings
 from partitions.broker.assembly.store import BrokerStore
 from partitions.broker.server.host.tls import BrokerTls
+from raftlog.addresses import is_loopback, join
 from raftlog.host import Complaints, Mesh
 from raftlog.host.heap import Heap
+from raftlog.host.tls_context import TlsContext
 
 if TYPE_CHECKING:
+    from metadata.store.host.certificate_rule import CertificateRule
     from metadata.store.member import StoreMember
 
 
@@ -64,6 +67,8 @@ async def serve_store(
             secret = settings.optional_text("store.secret") or ""
             protection = Protection.of_broker(secret, tls.store)
             protection.secret_optional = settings.switch("unsafe.store.secret.optional")
+            if protection.has_only_tls:
+                protection.certificate_rule = _certificate_rule(store, own, tls.store, settings)
             guests = guests_of(store, cluster_id, mesh.run_pass, complaints, protection)
             nursery.start_soon(serve_guests, own, guests, connections_max)
         if etcd is not None:
@@ -84,5 +89,18 @@ async def serve_store(
                     complaints=complaints,
                     tls=tls.etcd,
                     connections_max=connections_max,
+                    rule=_certificate_rule(store, etcd, tls.etcd, settings),
                 )
             )
+
+
+def _certificate_rule(
+    store: StoreMember, listener: socket.socket, tls: TlsContext | None, settings: BrokerSettings
+) -> CertificateRule | None:
+    """Return the rule for a port without a secret, or None if the port needs none."""
+    from metadata.store.host.certificate_rule import BROKER_ADVICE, CertificateRule
+
+    host, port, *_ = listener.getsockname()
+    if tls is None or is_loopback(host) or settings.switch("unsafe.open.store"):
+        return None
+    return CertificateRule(tls, store.machine.auth, join(host, port), BROKER_ADVICE)

@@ -3,9 +3,11 @@ certificates, and reports security gaps with advice. The module does no I/O."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
+from functools import partial
 from typing import Final, NamedTuple
 
 from metadata.cluster.acls import GROUP_PREFIX
+from metadata.cluster.feature_levels import STORE_CERTIFICATES
 from metadata.cluster.scram_credentials import ITERATIONS_USUAL
 from metadata.cluster.settings import BrokerSettings
 from metadata.cluster.settings.addresses import Endpoint
@@ -117,9 +119,19 @@ def _no_authentication(broker: BrokerFacts, _: datetime) -> Open:
         )
 
 
-def _store(broker: BrokerFacts, _: datetime) -> Open:
+def _store_ports(facts: Facts) -> list[Finding]:
+    return _each_broker(partial(_store, level=facts.level or 0))(facts)
+
+
+def _store(broker: BrokerFacts, _: datetime, level: int) -> Open:
     settings = broker.settings
-    if _exposed(settings.store_etcd_listener) and not _requires_certificates(settings, ETCD):
+    is_tls_enough = level >= STORE_CERTIFICATES and not settings.switch("unsafe.open.store")
+
+    def is_closed(listener: str) -> bool:
+        has_tls = settings.security_protocols.get(listener) == "SSL"
+        return (has_tls and is_tls_enough) or _requires_certificates(settings, listener)
+
+    if _exposed(settings.store_etcd_listener) and not is_closed(ETCD):
         yield (
             "whoever reaches store.etcd.listener can read and change the key-value store, "
             "unless its own users are enabled",
@@ -128,11 +140,12 @@ def _store(broker: BrokerFacts, _: datetime) -> Open:
     if not _exposed(settings.store_listener) or _requires_certificates(settings, STORE):
         return
     if settings.values["store.secret"] is None:
-        yield (
-            "whoever reaches store.listener can read and change the key-value store, "
-            "unless its own users are enabled",
-            "bind it to a loopback address, or use STORE:SSL with ssl.client.auth=required",
-        )
+        if not is_closed(STORE):
+            yield (
+                "whoever reaches store.listener can read and change the key-value store, "
+                "unless its own users are enabled",
+                "bind it to a loopback address, or use STORE:SSL with ssl.client.auth=required",
+            )
     elif settings.values["unsafe.store.secret.optional"]:
         yield (
             "whoever reaches store.listener can read and change the key-value store, without "
@@ -370,7 +383,7 @@ RULES: Final[tuple[Callable[[Facts], Iterable[Finding]], ...]] = (
     _each_broker(_listeners_without_groups),
     _each_broker(_groups_from_anywhere),
     _each_broker(_shared_names),
-    _each_broker(_store),
+    _store_ports,
     _each_broker(_no_encryption),
     _each_broker(_no_certificates),
     _each_broker(_admin),

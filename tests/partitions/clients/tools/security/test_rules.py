@@ -29,6 +29,19 @@ def test_kafka_has_no_peer_port_to_report() -> None:
     assert problems(Facts(NOW, {1: broker}, level=None)) == []
 
 
+@pytest.mark.parametrize(
+    ("level", "is_open", "count"), [(13, "false", 0), (13, "true", 2), (12, "false", 2)]
+)
+def test_a_store_with_tls_alone_is_open_by_choice_or_before_the_upgrade(level, is_open, count):
+    given = settings(
+        listener__security__protocol__map="SECURE:SASL_SSL,ETCD:SSL,STORE:SSL",
+        store__listener="b1.example:2380",
+        store__etcd__listener="b1.example:2379",
+        unsafe__open__store=is_open,
+    )
+    assert len(problems(Facts(NOW, {1: BrokerFacts(given)}, level=level))) == count
+
+
 def test_nothing_is_found_in_a_closed_cluster() -> None:
     certificate = Certificate("CN=b1", NOW + timedelta(days=31), self_signed=False)
     acls = (
